@@ -176,6 +176,7 @@ async function serve(args: string[]): Promise<number> {
   const audit = flags['audit-log'] === '' ? undefined : await AuditLog.open(flags['audit-log'], log);
   if (audit !== undefined) onHangup(manager, () => audit.reopen());
   const { startServer } = await import('./programs/serve/serve.ts');
+  const { tuneCollector } = await import('./programs/serve/garbage-collector.ts');
   const options = {
     access,
     ...(audit === undefined ? {} : { audit }),
@@ -188,6 +189,7 @@ async function serve(args: string[]): Promise<number> {
     throw error;
   });
   if (server === undefined) return 0;
+  tuneCollector();
   void server.joined.then(() => manager.ready(() => server.isAlive()));
   const reason = await Promise.race([server.ended, aborted(signal).then(() => 'stopped' as const)]);
   manager.stopping();
