@@ -96,8 +96,8 @@ export interface StateWriter {
 }
 
 /**
- * What background work needs from the next commit before it can continue: nothing, a commit when one is due, or one
- * now.
+ * What background work needs from the next commit before it can continue: nothing, a commit that yields to other
+ * requests, or one now.
  */
 export type CommitWish = 'none' | 'due' | 'now';
 

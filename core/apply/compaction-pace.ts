@@ -8,15 +8,11 @@ import type { State } from './state.ts';
 /** Revisions removed per slice: well under a millisecond, so that requests are hardly delayed. */
 export const COMPACTION_SLICE_REVISIONS = 200;
 /**
- * After this many removals, compaction waits for the next commit, because it is much faster than any disk. They fit into
- * one batch (BATCH_ROWS_MAX of server/storage/disk) together with the rows of some hundred writes. With 10,000 removals,
- * small puts beside a compaction have twice the p99.
+ * After this many removals, compaction waits for the next commit, because it is much faster than any disk. Passing them
+ * to the backend takes about a millisecond.
  */
-export const COMPACTION_REMOVALS_PER_COMMIT = 3000;
-/**
- * The limit while a caller waits for the compaction, which then commits at once instead of with the next scheduled
- * commit.
- */
+export const COMPACTION_REMOVALS_PER_COMMIT = 1000;
+/** The limit while a caller waits for the compaction, which then commits without pauses. */
 export const AWAITED_REMOVALS_PER_COMMIT = 20_000;
 /** Removals per write, so that compaction keeps up with a high write rate. */
 const REMOVALS_PER_WRITE = 2;

@@ -9,13 +9,21 @@ import { backendFailure } from './failures.ts';
 import type { Life } from './life.ts';
 import type { NodeLimits, World } from './world.ts';
 
+/**
+ * Beside other requests, a commit for background work waits this many times as long as the last commit took, within
+ * these limits, so that the log has the disk for most of the time.
+ */
+const PAUSE = { factor: 3, minMs: 10, maxMs: 200 } as const;
+
+type CommitWorld = Pick<World, 'machine' | 'wal' | 'clock' | 'scheduleIdle'>;
+
 export class BackendCommits {
   /** Called when a commit is complete, and the log is trimmed. */
   onDone: (() => void) | undefined;
   /** Entries after this one are still needed by a member that is catching up. */
   floorIndex: () => number = () => Number.POSITIVE_INFINITY;
   readonly #limits: NodeLimits;
-  readonly #world: Pick<World, 'machine' | 'wal'>;
+  readonly #world: CommitWorld;
   readonly #raft: Raft;
   readonly #life: Life;
   /** The state is durable up to this entry. */
@@ -28,6 +36,9 @@ export class BackendCommits {
   #whenQuiet: (() => void) | undefined;
   #waiters: { index: number; done: () => void }[] = [];
   #ticks = 0;
+  /** Duration of the last commit. */
+  #tookMs = 0;
+  #isScheduled = false;
   /** Bytes of applied entries that are no longer in memory, but not yet durable in the backend. */
   #forgottenBytes = 0;
   /** `logBytes` after the last commit. */
@@ -36,7 +47,7 @@ export class BackendCommits {
   /** The applied index one tick earlier. */
   #appliedBefore: number;
 
-  constructor(limits: NodeLimits, world: Pick<World, 'machine' | 'wal'>, raft: Raft, life: Life) {
+  constructor(limits: NodeLimits, world: CommitWorld, raft: Raft, life: Life) {
     this.#limits = limits;
     this.#world = world;
     this.#raft = raft;
@@ -59,9 +70,8 @@ export class BackendCommits {
     this.#appliedBefore = this.#appliedAtTick;
     this.#appliedAtTick = machine.appliedIndex;
     if (this.#world.wal.lacksSpace) this.#freeLog();
-    const { commitTicks, wishedCommitTicks } = this.#limits;
-    const dueTicks = machine.commitWish === 'none' ? commitTicks : Math.min(commitTicks, wishedCommitTicks);
-    if (++this.#ticks < dueTicks) return;
+    const { commitTicks, tickCommitWrites, tickCommitBytes } = this.#limits;
+    if (++this.#ticks < commitTicks && !this.#hasPending(tickCommitWrites, tickCommitBytes)) return;
     this.#ticks = 0;
     // Entries without an effect cause no writes, but their part of the log must be released at some point.
     const behind = machine.appliedIndex - this.#durableIndex >= this.#limits.commitWritesMax;
@@ -83,19 +93,30 @@ export class BackendCommits {
       this.#raft.compact(machine.appliedIndex);
       this.#forgottenBytes += before - this.#raft.log.bytes;
     }
-    const { commitWritesMax, commitBytesMax } = this.#limits;
-    const writes = machine.pendingWrites - machine.pendingRemovals;
-    const bytes = this.logBytes - this.#trimmedBytes;
-    if (writes >= commitWritesMax || bytes >= commitBytesMax) this.#commit();
+    if (this.#hasPending(this.#limits.commitWritesMax, this.#limits.commitBytesMax)) this.#commit();
   }
 
-  /**
-   * Background work has progressed and may need a commit to continue. Beside other requests it waits for the next
-   * regular commit, because an extra one would compete with the log for the disk.
-   */
+  /** Whether at least `writes` writes or `bytes` of log wait for a commit. */
+  #hasPending(writes: number, bytes: number): boolean {
+    const { pendingWrites, pendingRemovals } = this.#world.machine;
+    return pendingWrites - pendingRemovals >= writes || this.logBytes - this.#trimmedBytes >= bytes;
+  }
+
+  /** Background work has progressed and may need a commit to continue. */
   worked(): void {
     const { commitWish } = this.#world.machine;
-    if (commitWish === 'now' || (commitWish === 'due' && !this.#isBusy)) this.#commit();
+    if (commitWish === 'due' && this.#isBusy) this.#commitAfterPause();
+    else if (commitWish !== 'none') this.#commit();
+  }
+
+  #commitAfterPause(): void {
+    if (this.#isScheduled || this.#inFlight) return;
+    this.#isScheduled = true;
+    const pauseMs = Math.min(Math.max(PAUSE.factor * this.#tookMs, PAUSE.minMs), PAUSE.maxMs);
+    this.#world.scheduleIdle(() => {
+      this.#isScheduled = false;
+      if (this.#life.isRunning && this.#world.machine.pendingRemovals > 0) this.#commit();
+    }, pauseMs);
   }
 
   /** Whether entries have been applied since the tick before the last one. */
@@ -134,6 +155,7 @@ export class BackendCommits {
   #commit(): void {
     if (this.#inFlight || this.#paused) return;
     this.#inFlight = true;
+    const beganMs = this.#world.clock.nowMs();
     const forgottenBytes = this.#forgottenBytes;
     const index = this.#world.machine.appliedIndex;
     this.#world.machine.commit((error) => {
@@ -142,6 +164,7 @@ export class BackendCommits {
         this.#life.fail(backendFailure(error));
         return;
       }
+      this.#tookMs = this.#world.clock.nowMs() - beganMs;
       this.#durableIndex = index;
       this.#forgottenBytes -= forgottenBytes;
       const quiet = this.#whenQuiet;

@@ -72,8 +72,8 @@ export interface World {
   transport: Transport;
   /** Runs `run` once, soon, after everything that arrived in this turn of the event loop has been handled. */
   schedule(run: () => void): void;
-  /** Runs `run` once, after waiting requests have been handled. */
-  scheduleIdle(run: () => void): void;
+  /** Runs `run` once, after waiting requests have been handled, and not before `delayMs` have passed. */
+  scheduleIdle(run: () => void, delayMs?: number): void;
   /** Used for the checksums of snapshot chunks. */
   crc32: Crc32;
   /** Wall-clock milliseconds: the times of changes, and what makes the request ids of different runs differ. */
@@ -114,12 +114,16 @@ export interface NodeLimits {
   /** The same in bytes of log, which stays in memory until then. */
   commitBytesMax: number;
   /**
-   * Ticks between two commits of the backend. The log has already made every change durable, so this only limits what a
-   * restart must replay; each commit competes with the log for the disk.
+   * Limit on the ticks between two commits of the backend. The log has already made every change durable, so this only
+   * limits what a restart must replay; each commit competes with the log for the disk.
    */
   commitTicks: number;
-  /** The same while the machine waits for a commit (Machine.commitWish). */
-  wishedCommitTicks: number;
+  /**
+   * With this many uncommitted writes or bytes of log, the next tick commits. A commit of this size delays requests by
+   * about a millisecond, one of 10,000 writes by tens.
+   */
+  tickCommitWrites: number;
+  tickCommitBytes: number;
   /** Log entries and bytes kept behind the durable state for followers that are slightly behind. */
   catchupEntries: number;
   catchupBytesMax: number;
@@ -149,7 +153,8 @@ export const NODE_LIMITS: Readonly<NodeLimits> = {
   commitWritesMax: 10_000,
   commitBytesMax: 32 * MIB,
   commitTicks: 1,
-  wishedCommitTicks: 1,
+  tickCommitWrites: 500,
+  tickCommitBytes: MIB,
   catchupEntries: 5000,
   catchupBytesMax: 64 * MIB,
   followerBytesMax: 256 * MIB,

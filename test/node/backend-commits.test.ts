@@ -55,40 +55,58 @@ describe('the backend', () => {
     expect(bench.machine.commits).toHaveLength(1);
   });
 
-  it('commits for background work at once if there are no writes, otherwise at a tick', () => {
-    const bench = new Bench({ limits: { commitTicks: 3, wishedCommitTicks: 3 } }).lead();
-    const work = () => {
-      bench.node.requestWork();
-      bench.rest();
-      return bench.machine.commits.length;
-    };
-    for (let i = 0; i < 3; i++) bench.tick();
-    expect(work()).toBe(0);
-    bench.machine.pendingWrites = bench.machine.pendingRemovals = 5;
-    bench.machine.commitWish = 'due';
-    bench.put('a', []);
-    bench.settle();
-    expect(work()).toBe(0);
-    bench.tick();
-    expect(work()).toBe(0);
-    bench.tick();
-    expect(work()).toBe(1);
-    bench.machine.finishCommit();
-    // The wish remains, so another commit follows.
+  it.each([
+    ['writes', { tickCommitWrites: 3 }],
+    ['bytes', { tickCommitBytes: 2500 }],
+  ])('commits at the next tick, before its interval is over, when enough %s are pending', (_what, limits) => {
+    const bench = new Bench({ limits: { commitTicks: 1000, ...limits } }).lead();
+    for (let i = 0; i < 3; i++) {
+      bench.put('x'.repeat(900), []);
+      bench.settle();
+      expect(bench.machine.commits).toEqual([]);
+      bench.tick();
+    }
     expect(bench.machine.commits).toHaveLength(1);
-    bench.machine.commitWish = 'none';
-    bench.machine.finishCommit();
-    bench.put('b', []);
-    bench.settle();
-    bench.machine.commitWish = 'due';
-    expect(work()).toBe(0);
-    for (let i = 0; i < 3 && bench.machine.commits.length === 0; i++) bench.tick();
-    expect(bench.machine.commits).toHaveLength(1);
-    bench.machine.finishCommit();
-    bench.put('c', []);
-    bench.settle();
-    bench.machine.commitWish = 'now';
-    expect(work()).toBe(1);
+  });
+
+  describe('for background work', () => {
+    function working(wish: 'due' | 'now', isBusy: boolean) {
+      const bench = new Bench({ limits: { commitTicks: 1000 } }).lead();
+      bench.put('a', []);
+      bench.settle();
+      if (!isBusy) for (let i = 0; i < 2; i++) bench.tick();
+      bench.machine.pendingWrites = bench.machine.pendingRemovals = 5;
+      bench.machine.commitWish = wish;
+      for (let i = 0; i < 2; i++) {
+        bench.node.requestWork();
+        bench.rest();
+      }
+      return bench;
+    }
+
+    it('commits at once if there are no writes, or if a caller waits', () => {
+      for (const bench of [working('due', false), working('now', true)]) {
+        expect(bench.machine.commits).toHaveLength(1);
+        bench.machine.finishCommit();
+        // The wish remains, so another commit follows.
+        expect(bench.machine.commits).toHaveLength(1);
+        expect(bench.delayed).toEqual([]);
+      }
+    });
+
+    it('pauses beside writes, and longer on a slow disk', () => {
+      const bench = working('due', true);
+      const pauses = [20, 5000, -60_000, 0].map((tookMs) => {
+        expect([bench.machine.commits.length, bench.delayed.length]).toEqual([0, 1]);
+        const { run, delayMs } = bench.delayed.shift()!;
+        bench.machine.pendingRemovals = 5;
+        run();
+        bench.passedMs += tookMs;
+        bench.machine.finishCommit();
+        return delayMs;
+      });
+      expect(pauses).toEqual([10, 60, 200, 10]);
+    });
   });
 
   it('releases the log up to the durable state', () => {

@@ -159,6 +159,9 @@ export interface Harness {
 
 /** One node and its surroundings. */
 export class Bench {
+  /** Idle work with a delay, which the test runs. */
+  readonly delayed: { run: () => void; delayMs: number }[] = [];
+  passedMs = 0;
   readonly wal: FakeWal;
   readonly machine: ListMachine;
   readonly node: Node;
@@ -186,9 +189,10 @@ export class Bench {
       machine: this.machine,
       transport: { send: (messages) => void this.sent.push(...messages) },
       schedule: (run) => void this.turns.push(run),
-      scheduleIdle: (run) => void this.idle.push(run),
+      scheduleIdle: (run, delayMs) =>
+        void (delayMs === undefined ? this.idle.push(run) : this.delayed.push({ run, delayMs })),
       crc32,
-      clock: { nowMs: () => nowMs },
+      clock: { nowMs: () => nowMs + this.passedMs },
       prng: new Prng(seed),
       onFatal: (error) => void this.fatal.push(error),
       onRemoved: () => {

@@ -56,6 +56,15 @@ describe('IdleTurns', () => {
     expect(piece(0.9, 1)).toBe(true);
   });
 
+  it('begins work with a delay only after it', () => {
+    let runs = 0;
+    turns.schedule(() => runs++, 30);
+    expect([immediates.length, timers.map(({ ms }) => ms)]).toEqual([0, [30]]);
+    timers[0]!.task();
+    immediates.shift()!();
+    expect(runs).toBe(1);
+  });
+
   it('runs all scheduled work in order', () => {
     const order: number[] = [];
     turns.schedule(() => {

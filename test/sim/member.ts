@@ -375,7 +375,7 @@ export class Member {
         },
       },
       schedule: (task) => this.later(0, task),
-      scheduleIdle: (task) => this.later(1, task),
+      scheduleIdle: (task, delayMs = 1) => this.later(delayMs, task),
       crc32,
       clock: { nowMs: () => this.clockMs },
       prng: this.#prng,

@@ -25,8 +25,12 @@ export class IdleTurns {
     this.#clock = clock;
   }
 
-  /** Calls `task` once, later. */
-  readonly schedule = (task: () => void): void => {
+  /** Calls `task` once, later, and not before `delayMs` have passed. */
+  readonly schedule = (task: () => void, delayMs = 0): void => {
+    if (delayMs > 0) {
+      this.#clock.later(() => this.schedule(task), delayMs);
+      return;
+    }
     this.#tasks.push(task);
     if (this.#scheduled) return;
     this.#scheduled = true;

@@ -9,12 +9,6 @@ import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/open-storage.ts';
 import { IdleTurns } from '../../member/upkeep/idle.ts';
 
-/**
- * Interval of commits while a compaction is running beside other requests: it removes 100,000 revisions in 8 s. An
- * interval of 100 ms halves that time, but raises the p99 of small puts by 40 %; 1,000 ms does not lower it.
- */
-const WISHED_COMMIT_MS = 200;
-
 export interface RaftNodeParts extends Required<Pick<World, 'transport' | 'onFatal' | 'onRemoved' | 'onLeader'>> {
   readonly flags: ServeFlags;
   readonly storage: Pick<Storage, 'wal' | 'machine' | 'recovered' | 'identity'>;
@@ -24,7 +18,6 @@ export interface RaftNodeParts extends Required<Pick<World, 'transport' | 'onFat
 /** Throws a RosterError if log and state do not match. */
 export function createRaftNode({ flags, storage, measurements, ...outside }: RaftNodeParts): Node {
   const { wal, machine, recovered, identity } = storage;
-  const ticks = (ms: number) => Math.max(1, Math.round(ms / flags['heartbeat-interval']));
   const config = nodeConfig(identity.memberId, {
     tickMs: flags['heartbeat-interval'],
     electionMs: flags['election-timeout'],
@@ -33,8 +26,7 @@ export function createRaftNode({ flags, storage, measurements, ...outside }: Raf
       ...NODE_LIMITS,
       requestBytesMax: flags['max-request-bytes'],
       commitWritesMax: flags['backend-batch-limit'],
-      commitTicks: ticks(flags['backend-batch-interval']),
-      wishedCommitTicks: ticks(WISHED_COMMIT_MS),
+      commitTicks: Math.max(1, Math.round(flags['backend-batch-interval'] / flags['heartbeat-interval'])),
       catchupEntries: flags['snapshot-catchup-entries'],
     },
   });
