@@ -50,10 +50,10 @@ export class ViewReader implements StateReader {
     return { rows: encodeRows(rows), next };
   }
 
-  /** Visits the rows of one bucket: see {@link BackendView.scan}. */
-  scan(...args: Parameters<BackendView['scan']>): void {
+  /** Visits the rows of one bucket: see {@link BackendView.scanLent}. */
+  scanLent(...args: Parameters<BackendView['scanLent']>): void {
     assert(!this.#closed, 'the state reader is closed');
-    this.#view.scan(...args);
+    this.#view.scanLent(...args);
   }
 
   close(): void {

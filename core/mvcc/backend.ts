@@ -45,6 +45,8 @@ export interface BackendView {
     to: ByteString | undefined,
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void;
+  /** See {@link Backend.scanLent}. */
+  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void;
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   close(): void;
 }

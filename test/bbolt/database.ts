@@ -23,7 +23,7 @@ export function databaseFile(buckets: readonly { name: string; rows: readonly Ro
     return writer.finish();
   };
   const pages: Buffer[] = [metaPages(write())];
-  write((page) => pages.push(page));
+  write((page) => pages.push(Buffer.from(page)));
   return Buffer.concat(pages);
 }
 

@@ -107,6 +107,23 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       );
     });
 
+    it('lends the rows of a view, small and large, whatever is committed later', async () => {
+      const rows = [0, 5, 70_000, 3, 1_200_000, 300_000, 9].map((length, i) => [`k${i}`, `${i}`.repeat(length)]);
+      for (const [key, value] of rows) backend.put('key', key!, bytes(value!));
+      await commit(backend);
+      const view = backend.view();
+      backend.delete('key', 'k1');
+      backend.put('key', 'k3', bytes('later'));
+      await commit(backend);
+      const lent: string[][] = [];
+      view.scanLent('key', '', 'k6', ({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }) => {
+        lent.push([toByteString(keyBytes, keyStart, keyEnd), toByteString(valueBytes, 0, valueEnd)]);
+        return true;
+      });
+      expect(lent).toEqual(rows.slice(0, 6));
+      view.close();
+    });
+
     it('reads its own writes, committed or not', async () => {
       backend.put('meta', 'a', bytes('1'));
       expect(backend.get('meta', 'a')).toEqual(bytes('1'));

@@ -7,16 +7,21 @@
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type Responder, type StreamHandler, type StreamMethod, stream } from '../../../grpc/call/service.ts';
+import {
+  type CallContext,
+  type Responder,
+  type StreamHandler,
+  type StreamMethod,
+  stream,
+} from '../../../grpc/call/service.ts';
 import { ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
 import { SnapshotSender } from '../../storage/snapshot/sender.ts';
 import type { RpcContext } from './context.ts';
-import { SlicePause } from './slice-pause.ts';
 
 /** Limit on snapshots in progress. Each one prevents the pages that it reads from being reused. */
 export const SNAPSHOTS_OPEN_MAX = 16;
 /** Blobs sent in one turn of the event loop. */
-const TURN_BLOBS = 8;
+const TURN_BLOBS = 3;
 /**
  * A snapshot is aborted if its client reads nothing for this long, because the database grows while a snapshot is open.
  */
@@ -24,23 +29,28 @@ export const SNAPSHOT_STALL_MS = 5 * 60_000;
 
 export function snapshotMethod(context: RpcContext): StreamMethod<m.SnapshotRequest, m.SnapshotResponse> {
   const open = new Set<SnapshotCall>();
-  return stream(rpcs.snapshot, (_call, responder) => new SnapshotCall(context, responder, open));
+  return stream(rpcs.snapshot, (call, responder) => new SnapshotCall(context, call, responder, open));
 }
 
 class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
   readonly #context: RpcContext;
+  readonly #call: CallContext;
   readonly #responder: Responder<m.SnapshotResponse>;
-  readonly #pause: SlicePause;
   readonly #open: Set<SnapshotCall>;
   #begun = false;
   #over = false;
   #sender: SnapshotSender | undefined;
   #stalled: NodeJS.Timeout | undefined;
 
-  constructor(context: RpcContext, responder: Responder<m.SnapshotResponse>, open: Set<SnapshotCall>) {
+  constructor(
+    context: RpcContext,
+    call: CallContext,
+    responder: Responder<m.SnapshotResponse>,
+    open: Set<SnapshotCall>,
+  ) {
     this.#context = context;
+    this.#call = call;
     this.#responder = responder;
-    this.#pause = new SlicePause(context);
     this.#open = open;
     responder.onDrain = () => this.#drained();
   }
@@ -86,8 +96,8 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
         this.#end();
         return;
       }
-      const { bytes, remainingBytes } = blob;
-      if (!this.#responder.send({ remaining_bytes: remainingBytes, blob: bytes, version: STORAGE_VERSION })) {
+      const bytes = this.#call.onlyEncodes === true ? blob.bytes : Buffer.from(blob.bytes);
+      if (!this.#responder.send({ remaining_bytes: blob.remainingBytes, blob: bytes, version: STORAGE_VERSION })) {
         this.#stalled = setTimeout(() => this.#end(stalled()), SNAPSHOT_STALL_MS);
         return;
       }
@@ -102,8 +112,9 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
     this.#later(() => this.#send(this.#sender!));
   }
 
+  /** Other requests run between two slices. There is no longer pause, because the database grows meanwhile. */
   #later(run: () => void): void {
-    this.#pause.before(() => {
+    setImmediate(() => {
       if (!this.#over) this.#guarded(run);
     });
   }

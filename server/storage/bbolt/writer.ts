@@ -3,8 +3,10 @@
  * leaves before their branches. The two meta pages come first but depend on the rest, so the same rows are laid out
  * twice: first to measure, then to write. Keeps one leaf and one branch per level in memory.
  */
+import type { LentRow } from '../../../core/mvcc/backend.ts';
+import { lentRow } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
-import type { ByteString } from '../../../core/util/bytes.ts';
+import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
 import {
   BUCKET_FLAG,
   BUCKET_HEADER_BYTES,
@@ -19,8 +21,6 @@ import {
 } from './format.ts';
 
 export const PAGE_BYTES = 4096;
-/** Size of the blocks from which memory for pages is taken. */
-const ALLOCATED_BYTES = 64 * PAGE_BYTES;
 /** A page counts its elements in 16 bits, and the highest value is reserved. */
 const ELEMENTS_MAX = 65534;
 
@@ -30,7 +30,7 @@ export interface Layout {
   readonly pages: number;
 }
 
-/** Receives the encoded pages, in order. */
+/** Receives the encoded pages, in order. Their memory is reused for the next ones. */
 export type Emit = (bytes: Buffer) => void;
 
 /** The two meta pages at the beginning of a file with this layout. */
@@ -48,7 +48,7 @@ export class BboltWriter {
   readonly #buckets: { name: ByteString; value: Buffer }[] = [];
   #bucket: { name: ByteString; tree: Tree } | undefined;
   #nextPage = FIRST_PAGE;
-  #free = Buffer.alloc(0);
+  #memory = Buffer.alloc(PAGE_BYTES);
 
   /** Without `emit`, the rows are only measured. */
   constructor(emit?: Emit) {
@@ -59,22 +59,32 @@ export class BboltWriter {
   begin(name: ByteString): void {
     this.#end();
     assert(name > (this.#buckets.at(-1)?.name ?? ''), 'buckets come in order');
-    this.#bucket = { name, tree: new Tree(this.#page, 0) };
+    this.#bucket = { name, tree: this.#tree(0) };
   }
 
-  /** Adds a row to the current bucket. Rows must be added in the order of their keys. */
+  /** Copies a row to the current bucket. Rows must be added in the order of their keys. */
   add(key: ByteString, value: Uint8Array): void {
     assert(this.#bucket !== undefined, 'a row belongs to a bucket');
     this.#bucket.tree.add(key, value);
   }
 
+  /** Like {@link add}, for the many rows of a scan: their order is checked only from page to page. */
+  addLent(row: LentRow): void {
+    assert(this.#bucket !== undefined, 'a row belongs to a bucket');
+    this.#bucket.tree.addLent(row);
+  }
+
   /** Ends the last bucket and writes the root bucket. */
   finish(): Layout {
     this.#end();
-    const tree = new Tree(this.#page, BUCKET_FLAG);
+    const tree = this.#tree(BUCKET_FLAG);
     for (const { name, value } of this.#buckets) tree.add(name, value);
     const root = tree.finish();
     return { root, pages: this.#nextPage };
+  }
+
+  #tree(flags: number): Tree {
+    return new Tree(this.#page, new Leaf(flags, this.#emit !== undefined));
   }
 
   #end(): void {
@@ -92,23 +102,14 @@ export class BboltWriter {
     const pages = Math.ceil(bytes / PAGE_BYTES);
     this.#nextPage += pages;
     if (this.#emit === undefined) return id;
-    const page = this.#memory(pages * PAGE_BYTES);
+    const length = pages * PAGE_BYTES;
+    if (this.#memory.length < length) this.#memory = Buffer.alloc(length);
+    const page = this.#memory.subarray(0, length).fill(0, bytes);
     writePageHeader(page, id, type, count, pages - 1);
     fill(page);
     this.#emit(page);
     return id;
   };
-
-  /**
-   * Zeroed memory, cut from larger blocks, because allocating each page separately takes longer than filling it. A page
-   * that is kept keeps its whole block in memory.
-   */
-  #memory(bytes: number): Buffer {
-    if (this.#free.length < bytes) this.#free = Buffer.alloc(Math.max(bytes, ALLOCATED_BYTES));
-    const memory = this.#free.subarray(0, bytes);
-    this.#free = this.#free.subarray(bytes);
-    return memory;
-  }
 }
 
 /** Returns the number of the page. `fill` writes everything but the header. */
@@ -123,25 +124,38 @@ interface Child {
 /** The pages of one bucket. */
 class Tree {
   readonly #makePage: MakePage;
-  /** Flags of every row. */
-  readonly #flags: number;
+  readonly #leaf: Leaf;
   readonly #levels: Level[] = [];
-  #rows: { key: ByteString; value: Uint8Array }[] = [];
-  #bytes = PAGE_HEADER_BYTES;
   #last: ByteString = '';
 
-  constructor(makePage: MakePage, flags: number) {
+  constructor(makePage: MakePage, leaf: Leaf) {
     this.#makePage = makePage;
-    this.#flags = flags;
+    this.#leaf = leaf;
   }
 
   add(key: ByteString, value: Uint8Array): void {
+    this.#follow(key);
+    if (this.#append(lentRow(key, value))) this.#leaf.firstKey = key;
+  }
+
+  addLent(row: LentRow): void {
+    if (!this.#append(row)) return;
+    this.#leaf.firstKey = toByteString(row.keyBytes, row.keyStart, row.keyEnd);
+    this.#follow(this.#leaf.firstKey);
+  }
+
+  #follow(key: ByteString): void {
     assert(key > this.#last && key.length <= KEY_BYTES_MAX, 'rows come in order, each with a key');
     this.#last = key;
-    const bytes = ELEMENT_HEADER_BYTES + key.length + value.length;
-    if (this.#rows.length > 0 && this.#bytes + bytes > PAGE_BYTES) this.#toParent(0, this.#endLeaf());
-    this.#rows.push({ key, value });
-    this.#bytes += bytes;
+  }
+
+  /** Returns whether the row is the first of its leaf. */
+  #append(row: LentRow): boolean {
+    const leaf = this.#leaf;
+    const bytes = ELEMENT_HEADER_BYTES + row.keyEnd - row.keyStart + row.valueEnd;
+    if (leaf.rows > 0 && leaf.bytes + bytes > PAGE_BYTES) this.#toParent(0, this.#endLeaf());
+    leaf.add(row);
+    return leaf.rows === 1;
   }
 
   /** Returns the page of the root. */
@@ -155,13 +169,11 @@ class Tree {
   }
 
   #endLeaf(): Child {
-    const rows = this.#rows;
-    const page = this.#makePage(PageType.LEAF, rows.length, this.#bytes, (bytes) =>
-      writeLeaf(bytes, rows, this.#flags),
-    );
-    this.#rows = [];
-    this.#bytes = PAGE_HEADER_BYTES;
-    return { key: rows[0]?.key ?? '', page };
+    const leaf = this.#leaf;
+    const page = this.#makePage(PageType.LEAF, leaf.rows, leaf.bytes, (bytes) => leaf.write(bytes));
+    const child = { key: leaf.firstKey, page };
+    leaf.clear();
+    return child;
   }
 
   /** Adds `child` to the open branch `height` levels above the leaves. */
@@ -205,18 +217,63 @@ class Level {
   }
 }
 
-function writeLeaf(page: Buffer, rows: readonly { key: ByteString; value: Uint8Array }[], flags: number): void {
-  let header = PAGE_HEADER_BYTES;
-  let data = header + rows.length * ELEMENT_HEADER_BYTES;
-  for (const { key, value } of rows) {
-    page.writeUInt32LE(flags, header);
-    page.writeUInt32LE(data - header, header + 4);
-    page.writeUInt32LE(key.length, header + 8);
-    page.writeUInt32LE(value.length, header + 12);
-    data += page.write(key, data, 'latin1');
-    page.set(value, data);
-    data += value.length;
-    header += ELEMENT_HEADER_BYTES;
+/** The open leaf. Keys and values follow the headers of all rows, so their place is known only when it is full. */
+class Leaf {
+  rows = 0;
+  firstKey: ByteString = '';
+  /** Flags of every row. */
+  readonly #flags: number;
+  readonly #keyBytes: number[] = [];
+  readonly #valueBytes: number[] = [];
+  /** Keys and values; undefined if the rows are only measured. */
+  #data: Uint8Array | undefined;
+  #dataBytes = 0;
+
+  constructor(flags: number, keepsRows: boolean) {
+    this.#flags = flags;
+    this.#data = keepsRows ? new Uint8Array(PAGE_BYTES) : undefined;
+  }
+
+  get bytes(): number {
+    return PAGE_HEADER_BYTES + this.rows * ELEMENT_HEADER_BYTES + this.#dataBytes;
+  }
+
+  /** Only the first row may exceed a page. */
+  add({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }: LentRow): void {
+    let at = this.#dataBytes;
+    const end = at + keyEnd - keyStart + valueEnd;
+    if (this.#data !== undefined) {
+      if (end > this.#data.length) this.#data = new Uint8Array(end);
+      const data = this.#data;
+      for (let i = keyStart; i < keyEnd; i++) data[at++] = keyBytes[i]!;
+      data.set(valueBytes.subarray(0, valueEnd), at);
+      this.#keyBytes[this.rows] = keyEnd - keyStart;
+      this.#valueBytes[this.rows] = valueEnd;
+    }
+    this.rows++;
+    this.#dataBytes = end;
+  }
+
+  write(page: Buffer): void {
+    let header = PAGE_HEADER_BYTES;
+    let data = header + this.rows * ELEMENT_HEADER_BYTES;
+    page.set(this.#data!.subarray(0, this.#dataBytes), data);
+    for (let row = 0; row < this.rows; row++) {
+      const keyBytes = this.#keyBytes[row]!;
+      const valueBytes = this.#valueBytes[row]!;
+      page.writeUInt32LE(this.#flags, header);
+      page.writeUInt32LE(data - header, header + 4);
+      page.writeUInt32LE(keyBytes, header + 8);
+      page.writeUInt32LE(valueBytes, header + 12);
+      data += keyBytes + valueBytes;
+      header += ELEMENT_HEADER_BYTES;
+    }
+  }
+
+  clear(): void {
+    this.rows = 0;
+    this.firstKey = '';
+    this.#dataBytes = 0;
   }
 }
 

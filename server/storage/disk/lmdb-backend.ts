@@ -4,7 +4,7 @@
  * processes are locked out by the data directory's lock.
  */
 import { join } from 'node:path';
-import { type Database, open, type RangeOptions, type RootDatabase, type Transaction } from 'lmdb';
+import { open, type RootDatabase } from 'lmdb';
 import {
   type Backend,
   type BackendSize,
@@ -13,69 +13,18 @@ import {
   type Bucket,
   type LentRow,
 } from '../../../core/mvcc/backend.ts';
-import { type Generation, lentRow, Overlay, type Row, type RowSource } from '../../../core/mvcc/overlay.ts';
+import { type Generation, lentRow, Overlay } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
-import { type ByteString, EMPTY_BYTES } from '../../../core/util/bytes.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
 import { sleep } from '../../../host/wait.ts';
 import { diskError, isFullDisk } from './disk-error.ts';
 import { checkStoreDirectory, DATA_FILE, openError } from './lmdb-check.ts';
 import { RowWriter } from './lmdb-rows.ts';
+import { getLent, LmdbRow, LmdbView, ROW_OPTIONS, scanLent, type Table, TableCursor } from './lmdb-table.ts';
 import { reserveUpTo } from './room.ts';
 
 /** Initially reserved address space (etcd's initial mmap); LMDB maps more when the file outgrows it. */
 export const MAP_BYTES_INITIAL = 10 * 2 ** 30;
-
-/** A row in LMDB's own buffers. */
-class LmdbRow implements LentRow {
-  keyBytes: Uint8Array = EMPTY_BYTES;
-  keyStart = 0;
-  keyEnd = 0;
-  valueBytes: Uint8Array = EMPTY_BYTES;
-  valueEnd = 0;
-}
-
-/** Set while a borrowed row is read: lmdb then stores its position here instead of creating key and value. */
-let lending: LmdbRow | undefined;
-
-/** Keys are byte strings, read and written as latin1 without an intermediate copy. */
-const latin1Keys = {
-  writeKey: (key: ByteString, target: Buffer, start: number): number => start + target.write(key, start, 'latin1'),
-  readKey: (source: Buffer, start: number, end: number): ByteString => {
-    if (lending === undefined) return source.toString('latin1', start, end);
-    lending.keyBytes = source;
-    lending.keyStart = start;
-    lending.keyEnd = end;
-    return '';
-  },
-};
-
-/**
- * Values are copied from LMDB's scratch buffer to Node's pool, because separate memory for each would cost far more
- * than the copy.
- */
-const pooledValues = {
-  encode: (value: Uint8Array): Uint8Array => value,
-  decode: (scratch: Uint8Array): Uint8Array => {
-    // lmdb sets `length` to the size of the value; the buffer itself is larger.
-    const { buffer, byteOffset, length } = scratch;
-    if (lending === undefined) {
-      const value = Buffer.allocUnsafe(length);
-      value.set(new Uint8Array(buffer, byteOffset, length));
-      return value;
-    }
-    // Nearly always the same buffer as before. Creating a view of it would double the cost of reading a row.
-    const { valueBytes } = lending;
-    if (valueBytes.buffer !== buffer || valueBytes.byteOffset !== byteOffset || valueBytes.length < length) {
-      lending.valueBytes = new Uint8Array(buffer, byteOffset);
-    }
-    lending.valueEnd = length;
-    return EMPTY_BYTES;
-  },
-};
-
-const ROW_OPTIONS = { encoding: 'binary', encoder: pooledValues, keyEncoder: latin1Keys, cache: false } as const;
-
-export type Table = Database<Buffer, ByteString>;
 
 export interface LmdbBackendOptions {
   /** Created if it does not exist. */
@@ -177,14 +126,7 @@ export class LmdbBackend implements Backend {
   getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined {
     this.#assertOpen();
     const row = this.#overlay.get(bucket, key);
-    if (row !== undefined) return row ?? undefined;
-    lending = this.#lent;
-    try {
-      if (this.#tables[bucket].get(key) === undefined) return undefined;
-    } finally {
-      lending = undefined;
-    }
-    return this.#lent.valueBytes.subarray(0, this.#lent.valueEnd);
+    return row === undefined ? getLent(this.#tables[bucket], key, this.#lent) : (row ?? undefined);
   }
 
   scan(
@@ -209,14 +151,7 @@ export class LmdbBackend implements Backend {
       return;
     }
     this.#assertOpen();
-    if (to !== undefined && to <= from) return;
-    const rows = this.#tables[bucket].getRange(rangeOf(from, to))[Symbol.iterator]();
-    const row = new LmdbRow();
-    try {
-      while (!lent(rows, row) && visit(row));
-    } finally {
-      rows.return?.();
-    }
+    scanLent(this.#tables[bucket], from, to, visit);
   }
 
   put(bucket: Bucket, key: ByteString, value: Uint8Array): void {
@@ -348,98 +283,4 @@ interface EnvironmentStats {
 
 function pagesOf(stats: TreeStats): number {
   return stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
-}
-
-/**
- * A read transaction of LMDB: the state at its start. It blocks nothing, but the pages it can see are not reused while
- * it is open, so the file grows with every write.
- */
-class LmdbView implements BackendView {
-  readonly #tables: Readonly<Record<Bucket, Table>>;
-  readonly #onClose: () => void;
-  #transaction: Transaction | undefined;
-
-  constructor(tables: Readonly<Record<Bucket, Table>>, transaction: Transaction, onClose: () => void) {
-    this.#tables = tables;
-    this.#transaction = transaction;
-    this.#onClose = onClose;
-  }
-
-  get(bucket: Bucket, key: ByteString): Uint8Array | undefined {
-    // lmdb's own `get` would read from an open write transaction, whichever transaction it is given.
-    let found: Uint8Array | undefined;
-    this.scan(bucket, key, `${key}\0`, (_key, value) => {
-      found = value;
-      return false;
-    });
-    return found;
-  }
-
-  scan(
-    bucket: Bucket,
-    from: ByteString,
-    to: ByteString | undefined,
-    visit: (key: ByteString, value: Uint8Array) => boolean,
-  ): void {
-    const transaction = this.#transaction;
-    assert(transaction !== undefined, 'the view is closed');
-    if (to !== undefined && to <= from) return;
-    const rows = new TableCursor(this.#tables[bucket], from, to, transaction);
-    try {
-      for (; rows.key !== undefined; rows.advance()) if (!visit(rows.key, rows.value!)) return;
-    } finally {
-      rows.close();
-    }
-  }
-
-  close(): void {
-    this.#transaction?.done();
-    this.#transaction = undefined;
-    this.#onClose();
-  }
-}
-
-/** LMDB does not allow an empty key: nothing sorts before "\0". */
-function rangeOf(from: ByteString, to: ByteString | undefined): RangeOptions {
-  const start = from === '' ? '\0' : from;
-  return to === undefined ? { start } : { start, end: to };
-}
-
-/** Reads the next row into `row`. Returns true at the end. */
-function lent(rows: Iterator<unknown>, row: LmdbRow): boolean {
-  lending = row;
-  try {
-    return rows.next().done === true;
-  } finally {
-    lending = undefined;
-  }
-}
-
-/** Rows in LMDB. Keys and values are copies that remain valid after the read transaction. */
-class TableCursor implements RowSource {
-  key: ByteString | undefined;
-  value: Row = null;
-  readonly #rows: Iterator<{ key: ByteString; value: Uint8Array }>;
-
-  /** Reads the current state, or that of `transaction`. */
-  constructor(table: Table, from: ByteString, to: ByteString | undefined, transaction: Transaction | undefined) {
-    const range = rangeOf(from, to);
-    if (transaction !== undefined) range.transaction = transaction;
-    this.#rows = table.getRange(range)[Symbol.iterator]();
-    this.advance();
-  }
-
-  advance(): void {
-    const step = this.#rows.next();
-    if (step.done === true) {
-      this.key = undefined;
-      return;
-    }
-    this.key = step.value.key;
-    this.value = step.value.value;
-  }
-
-  close(): void {
-    this.#rows.return?.();
-  }
 }

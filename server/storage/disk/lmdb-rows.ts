@@ -7,7 +7,7 @@ import type { RootDatabase } from 'lmdb';
 import { BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
 import type { Generation } from '../../../core/mvcc/overlay.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import type { Table } from './lmdb-backend.ts';
+import type { Table } from './lmdb-table.ts';
 
 /**
  * Limit on the rows passed to LMDB's write thread at once, which costs about 0.4 µs per row on the event loop and

@@ -86,6 +86,10 @@ class MemoryView implements BackendView {
     this.#kept.scan(bucket, from, to, this.#disk.rows[bucket].cursor(from), visit);
   }
 
+  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void {
+    this.scan(bucket, from, to, (key, value) => visit(lentRow(key, value)));
+  }
+
   close(): void {
     this.#disk.views.delete(this);
   }

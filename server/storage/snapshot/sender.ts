@@ -14,6 +14,7 @@ import { writeState } from './to-etcd.ts';
 export const BLOB_BYTES = 32 * 1024;
 
 export interface Blob {
+  /** Valid until the next blob is taken: new memory for each would cause full garbage collections. */
   readonly bytes: Buffer;
   /** Bytes of the file after this blob, without the hash at its end. */
   readonly remainingBytes: number;
@@ -23,9 +24,10 @@ export class SnapshotSender {
   readonly #reader: ViewReader;
   readonly #facts: SnapshotFacts;
   readonly #hash = createHash('sha256');
-  /** Written, but not yet cut into blobs. */
-  #parts: Buffer[] = [];
-  #partBytes = 0;
+  /** `#pages[#start..#end]` is written, but not yet cut into blobs. */
+  #pages = Buffer.alloc(8 * BLOB_BYTES);
+  #start = 0;
+  #end = 0;
   /** Lays out the state: first to measure it, then to write it. */
   #steps: Generator<void, Layout>;
   #remainingBytes = 0;
@@ -64,13 +66,14 @@ export class SnapshotSender {
       return { bytes: this.#hash.digest(), remainingBytes: 0 };
     }
     const length = Math.min(BLOB_BYTES, this.#remainingBytes);
-    while (this.#partBytes < length) {
+    while (this.#end - this.#start < length) {
       assert(
-        this.#steps.next().done !== true || this.#partBytes >= length,
+        this.#steps.next().done !== true || this.#end - this.#start >= length,
         'the state is shorter than when it was measured',
       );
     }
-    const bytes = this.#cut(length);
+    const bytes = this.#pages.subarray(this.#start, this.#start + length);
+    this.#start += length;
     this.#hash.update(bytes);
     this.#remainingBytes -= length;
     return { bytes, remainingBytes: this.#remainingBytes };
@@ -81,23 +84,14 @@ export class SnapshotSender {
   }
 
   #push(part: Buffer): void {
-    this.#parts.push(part);
-    this.#partBytes += part.length;
-  }
-
-  #cut(length: number): Buffer {
-    const blob = Buffer.allocUnsafeSlow(length);
-    let at = 0;
-    let taken = 0;
-    while (at < length) {
-      const part = this.#parts[taken]!;
-      const copied = part.copy(blob, at, 0, length - at);
-      at += copied;
-      if (copied === part.length) taken++;
-      else this.#parts[taken] = part.subarray(copied);
+    if (this.#end + part.length > this.#pages.length) {
+      const old = this.#pages;
+      const needed = this.#end - this.#start + part.length;
+      if (needed > old.length) this.#pages = Buffer.alloc(2 * needed);
+      this.#end = old.copy(this.#pages, 0, this.#start, this.#end);
+      this.#start = 0;
     }
-    this.#parts.splice(0, taken);
-    this.#partBytes -= length;
-    return blob;
+    this.#pages.set(part, this.#end);
+    this.#end += part.length;
   }
 }

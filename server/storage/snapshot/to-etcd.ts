@@ -6,9 +6,9 @@
  */
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
 import { AUTHORS_ROWS } from '../../../core/mvcc/authors.ts';
-import type { Bucket } from '../../../core/mvcc/backend.ts';
-import { parseRevision, tombstoneKey } from '../../../core/mvcc/revision.ts';
-import { type ByteString, EMPTY_BYTES, fromByteString } from '../../../core/util/bytes.ts';
+import type { Bucket, LentRow } from '../../../core/mvcc/backend.ts';
+import { parseRevision, revisionIn, tombstoneKey } from '../../../core/mvcc/revision.ts';
+import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../../core/util/bytes.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { AlarmMember, Member } from '../../../core/wire/messages.ts';
 import { StoredAlarm } from '../../../core/wire/stored.ts';
@@ -23,6 +23,7 @@ const ROW_BYTES = 64;
 const META_KEPT: readonly ByteString[] = ['consistent_index', 'finishedCompactRev', 'scheduledCompactRev'];
 const AUTH_KEPT: readonly ByteString[] = ['authEnabled', 'authRevision'];
 
+/** `value` is valid until the function returns. */
 type Visit = (key: ByteString, value: Uint8Array) => void;
 type Row = [key: ByteString, value: Uint8Array];
 
@@ -76,13 +77,13 @@ function* writePairs(
   let first: ByteString | undefined;
   let last: ByteString = '';
   let lastMain = 0;
-  yield* rows(state, 'key', (key, value) => {
-    if (isReservedPair(value)) {
-      first ??= key;
-      last = key;
+  yield* lentRows(state, 'key', (row) => {
+    if (row.valueEnd > 0 && isReservedPair(row.valueBytes)) {
+      last = keyOf(row);
+      first ??= last;
     } else {
-      writer.add(key, value);
-      lastMain = parseRevision(key).main;
+      writer.addLent(row);
+      lastMain = revisionIn(row.keyBytes, row.keyStart, row.keyEnd)!.main;
     }
   });
   if (first === undefined) return undefined;
@@ -94,10 +95,18 @@ function* writePairs(
 }
 
 /** Visits the rows of `bucket` from `from` to `last`, both included, or to the end. */
-function* rows(
+function rows(state: ViewReader, bucket: Bucket, visit: Visit, from?: ByteString, last?: ByteString): Generator<void> {
+  return lentRows(state, bucket, (row) => visit(keyOf(row), row.valueBytes.subarray(0, row.valueEnd)), from, last);
+}
+
+function keyOf({ keyBytes, keyStart, keyEnd }: LentRow): ByteString {
+  return toByteString(keyBytes, keyStart, keyEnd);
+}
+
+function* lentRows(
   state: ViewReader,
   bucket: Bucket,
-  visit: Visit,
+  visit: (row: LentRow) => void,
   from: ByteString = '',
   last?: ByteString,
 ): Generator<void> {
@@ -106,13 +115,13 @@ function* rows(
     let left = SLICE_BYTES;
     const begin: ByteString = next;
     next = undefined;
-    state.scan(bucket, begin, last === undefined ? undefined : `${last}\0`, (key, value) => {
+    state.scanLent(bucket, begin, last === undefined ? undefined : `${last}\0`, (row) => {
       if (left <= 0) {
-        next = key;
+        next = keyOf(row);
         return false;
       }
-      left -= key.length + value.length + ROW_BYTES;
-      visit(key, value);
+      left -= row.keyEnd - row.keyStart + row.valueEnd + ROW_BYTES;
+      visit(row);
       return true;
     });
     yield;
@@ -127,7 +136,7 @@ function* sorted(
   change: (key: ByteString, value: Uint8Array) => Row,
 ): Generator<void> {
   const changed: Row[] = [];
-  yield* rows(state, bucket, (key, value) => void changed.push(change(key, value)));
+  yield* rows(state, bucket, (key, value) => void changed.push(change(key, Buffer.from(value))));
   for (const [key, value] of changed.sort(([a], [b]) => (a < b ? -1 : 1))) writer.add(key, value);
 }
 

@@ -1,0 +1,195 @@
+/** Reads the tables of LMDB: the form of keys and values, copied and borrowed rows, and views of one moment. */
+import type { Database, RangeOptions, Transaction } from 'lmdb';
+import type { BackendView, Bucket, LentRow } from '../../../core/mvcc/backend.ts';
+import type { Row, RowSource } from '../../../core/mvcc/overlay.ts';
+import { assert } from '../../../core/util/assert.ts';
+import { type ByteString, EMPTY_BYTES, toByteString } from '../../../core/util/bytes.ts';
+
+/** A row in LMDB's own buffers. */
+export class LmdbRow implements LentRow {
+  keyBytes: Uint8Array = EMPTY_BYTES;
+  keyStart = 0;
+  keyEnd = 0;
+  valueBytes: Uint8Array = EMPTY_BYTES;
+  valueEnd = 0;
+  /** The buffer of lmdb of which `valueBytes` is a view. */
+  scratch: Uint8Array | undefined;
+}
+
+/** Set while a borrowed row is read: lmdb then stores its position here instead of creating key and value. */
+let lending: LmdbRow | undefined;
+
+/** Keys are byte strings, read and written as latin1 without an intermediate copy. */
+const latin1Keys = {
+  writeKey: (key: ByteString, target: Buffer, start: number): number => start + target.write(key, start, 'latin1'),
+  readKey: (source: Buffer, start: number, end: number): ByteString => {
+    if (lending === undefined) return toByteString(source, start, end);
+    lending.keyBytes = source;
+    lending.keyStart = start;
+    lending.keyEnd = end;
+    return '';
+  },
+};
+
+/**
+ * Values are copied from LMDB's scratch buffer to Node's pool, because separate memory for each would cost far more
+ * than the copy.
+ */
+const pooledValues = {
+  encode: (value: Uint8Array): Uint8Array => value,
+  decode: (scratch: Uint8Array): Uint8Array => {
+    // lmdb sets `length` to the size of the value; the buffer itself is larger.
+    const { length } = scratch;
+    if (lending === undefined) {
+      const value = Buffer.allocUnsafe(length);
+      value.set(new Uint8Array(scratch.buffer, scratch.byteOffset, length));
+      return value;
+    }
+    // Nearly always the same buffer as before. Creating a view of it would double the cost of reading a row.
+    if (lending.scratch !== scratch) {
+      lending.scratch = scratch;
+      lending.valueBytes = new Uint8Array(scratch.buffer, scratch.byteOffset);
+    }
+    lending.valueEnd = length;
+    return EMPTY_BYTES;
+  },
+};
+
+export const ROW_OPTIONS = { encoding: 'binary', encoder: pooledValues, keyEncoder: latin1Keys, cache: false } as const;
+
+export type Table = Database<Buffer, ByteString>;
+
+/** The value of `key`, in the memory of `row`. */
+export function getLent(table: Table, key: ByteString, row: LmdbRow): Uint8Array | undefined {
+  lending = row;
+  try {
+    if (table.get(key) === undefined) return undefined;
+  } finally {
+    lending = undefined;
+  }
+  return row.valueBytes.subarray(0, row.valueEnd);
+}
+
+/** See Backend.scanLent. Reads the current state, or that of `transaction`. */
+export function scanLent(
+  table: Table,
+  from: ByteString,
+  to: ByteString | undefined,
+  visit: (row: LentRow) => boolean,
+  transaction?: Transaction,
+): void {
+  if (to !== undefined && to <= from) return;
+  const rows = rowsOf(table, from, to, transaction);
+  const row = new LmdbRow();
+  try {
+    while (!lent(rows, row) && visit(row));
+  } finally {
+    rows.return?.();
+  }
+}
+
+/**
+ * A read transaction of LMDB: the state at its start. It blocks nothing, but the pages it can see are not reused while
+ * it is open, so the file grows with every write.
+ */
+export class LmdbView implements BackendView {
+  readonly #tables: Readonly<Record<Bucket, Table>>;
+  readonly #onClose: () => void;
+  #transaction: Transaction | undefined;
+
+  constructor(tables: Readonly<Record<Bucket, Table>>, transaction: Transaction, onClose: () => void) {
+    this.#tables = tables;
+    this.#transaction = transaction;
+    this.#onClose = onClose;
+  }
+
+  get(bucket: Bucket, key: ByteString): Uint8Array | undefined {
+    // lmdb's own `get` would read from an open write transaction, whichever transaction it is given.
+    let found: Uint8Array | undefined;
+    this.scan(bucket, key, `${key}\0`, (_key, value) => {
+      found = value;
+      return false;
+    });
+    return found;
+  }
+
+  scan(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (key: ByteString, value: Uint8Array) => boolean,
+  ): void {
+    const transaction = this.#transaction;
+    assert(transaction !== undefined, 'the view is closed');
+    if (to !== undefined && to <= from) return;
+    const rows = new TableCursor(this.#tables[bucket], from, to, transaction);
+    try {
+      for (; rows.key !== undefined; rows.advance()) if (!visit(rows.key, rows.value!)) return;
+    } finally {
+      rows.close();
+    }
+  }
+
+  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void {
+    assert(this.#transaction !== undefined, 'the view is closed');
+    scanLent(this.#tables[bucket], from, to, visit, this.#transaction);
+  }
+
+  close(): void {
+    this.#transaction?.done();
+    this.#transaction = undefined;
+    this.#onClose();
+  }
+}
+
+type Rows = Iterator<{ key: ByteString; value: Uint8Array }>;
+
+function rowsOf(
+  table: Table,
+  from: ByteString,
+  to: ByteString | undefined,
+  transaction: Transaction | undefined,
+): Rows {
+  // LMDB does not allow an empty key: nothing sorts before "\0".
+  const range: RangeOptions = { start: from === '' ? '\0' : from };
+  if (to !== undefined) range.end = to;
+  if (transaction !== undefined) range.transaction = transaction;
+  return table.getRange(range)[Symbol.iterator]();
+}
+
+/** Reads the next row into `row`. Returns true at the end. */
+function lent(rows: Iterator<unknown>, row: LmdbRow): boolean {
+  lending = row;
+  try {
+    return rows.next().done === true;
+  } finally {
+    lending = undefined;
+  }
+}
+
+/** Rows in LMDB. Keys and values are copies that remain valid after the read transaction. */
+export class TableCursor implements RowSource {
+  key: ByteString | undefined;
+  value: Row = null;
+  readonly #rows: Rows;
+
+  /** Reads the current state, or that of `transaction`. */
+  constructor(table: Table, from: ByteString, to: ByteString | undefined, transaction: Transaction | undefined) {
+    this.#rows = rowsOf(table, from, to, transaction);
+    this.advance();
+  }
+
+  advance(): void {
+    const step = this.#rows.next();
+    if (step.done === true) {
+      this.key = undefined;
+      return;
+    }
+    this.key = step.value.key;
+    this.value = step.value.value;
+  }
+
+  close(): void {
+    this.#rows.return?.();
+  }
+}
