@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { SlicePause } from '../../server/api/rpc/slice-pause.ts';
+import { PAUSE_MS, RUN_MS, SlicePause } from '../../server/api/rpc/slice-pause.ts';
 
 describe('the pause between two slices of a long response', () => {
   beforeEach(() => {
@@ -13,14 +13,15 @@ describe('the pause between two slices of a long response', () => {
     const machine = { appliedIndex: 7 };
     const answers = { count: 40 };
     const pause = new SlicePause({ machine, answers } as never);
-    const waits = () => {
+    const waits = (sliceMs = RUN_MS) => {
+      vi.advanceTimersByTime(sliceMs);
       let ran = false;
       pause.before(() => {
         ran = true;
       });
       vi.advanceTimersByTime(0);
       if (ran) return false;
-      vi.advanceTimersByTime(2);
+      vi.advanceTimersByTime(PAUSE_MS);
       expect(ran).toBe(true);
       return true;
     };
@@ -40,6 +41,12 @@ describe('the pause between two slices of a long response', () => {
     expect(waits()).toBe(false);
     machine.appliedIndex++;
     expect(waits()).toBe(true);
+  });
+
+  it('is made only when the slices since the last one have taken long enough', () => {
+    const { answers, waits } = begun();
+    answers.count++;
+    expect([1, 2, 3, 4].map(() => waits(RUN_MS / 2))).toEqual([false, true, false, true]);
   });
 
   it('continues while requests arrive every few milliseconds, and ends after the last one', () => {

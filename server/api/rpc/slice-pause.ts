@@ -1,12 +1,12 @@
 /**
- * The pause between two slices of a long response. While other requests are being answered, it lasts PAUSE_MS, so that
- * a read of a single key usually finds the processor idle. Otherwise the next slice follows in the next turn of the
- * event loop.
+ * The pause between two slices of a long response. The next slice follows in the next turn of the event loop, so a
+ * request waits for one slice at a time. While other requests are being answered, slices also stop for PAUSE_MS after
+ * every RUN_MS, which leaves the processor to the threads and clients that these requests need.
  */
 import type { RpcContext } from './context.ts';
 
-/** Several times the cost of a slice, including its client's part, so that the processor is idle most of the time. */
-const PAUSE_MS = 2;
+export const RUN_MS = 1;
+export const PAUSE_MS = 2;
 /**
  * How long slices keep pausing after another request was answered. A client that sends one request after the other does
  * so every few milliseconds: most slices see none of them answered, but one may arrive during any slice.
@@ -17,6 +17,7 @@ export class SlicePause {
   readonly #context: Pick<RpcContext, 'machine' | 'answers'>;
   #seen: number;
   #pausesUntilMs = 0;
+  #resumedMs = performance.now();
 
   constructor(context: Pick<RpcContext, 'machine' | 'answers'>) {
     this.#context = context;
@@ -31,8 +32,14 @@ export class SlicePause {
       this.#seen = others;
       this.#pausesUntilMs = nowMs + REMEMBERED_MS;
     }
-    if (nowMs < this.#pausesUntilMs) setTimeout(next, PAUSE_MS);
-    else setImmediate(next);
+    if (nowMs >= this.#pausesUntilMs || nowMs - this.#resumedMs < RUN_MS) {
+      setImmediate(next);
+      return;
+    }
+    setTimeout(() => {
+      this.#resumedMs = performance.now();
+      next();
+    }, PAUSE_MS);
   }
 
   /** Grows with every response of this member and with every write made through other members. */
