@@ -4,7 +4,7 @@
  */
 import { assert } from '../util/assert.ts';
 import { encodedOf } from './encoded.ts';
-import { emptyMessage, type Fielded, type FieldPlan, nestedPlan, type Plan, planOf } from './plan.ts';
+import { emptyMessage, type Fielded, type FieldPlan, fieldsOf, nestedPlan, type Plan, planOf } from './plan.ts';
 import { Reader } from './reader.ts';
 import type { MessageType } from './schema.ts';
 import { BackwardWriter } from './writer.ts';
@@ -57,7 +57,7 @@ function writeMessage(plan: Plan, message: Fielded): void {
     writer.raw(ready);
     return;
   }
-  const fields = plan.fields;
+  const fields = fieldsOf(plan, message);
   for (let i = fields.length - 1; i >= 0; i--) {
     const field = fields[i]!;
     const value = message[field.name];
@@ -152,7 +152,7 @@ function readMessage(reader: Reader, plan: Plan, message: Fielded, depthLeft: nu
     else if (field.repeated) readElement(reader, field, tag, message[field.name] as unknown[], depthLeft);
     else if (tag !== field.tag) reader.skip(tag & 7);
     else {
-      if (field.oneof !== undefined) {
+      if (field.rivals.length > 0) {
         if (mayHaveRivals) clearRivals(field, message);
         mayHaveRivals = true;
       }

@@ -51,6 +51,8 @@ export interface Plan {
   readonly depthMax: number;
   /** By ascending number, the order in which they are encoded. */
   readonly fields: readonly FieldPlan[];
+  /** With a wide oneof: for each of its members, `fields` without the other members. */
+  readonly fieldsWith: ReadonlyMap<string, readonly FieldPlan[]> | undefined;
   readonly byNumber: readonly (FieldPlan | undefined)[];
   /**
    * The fields with their defaults, in the order of the table, so that all messages of a type have the same shape.
@@ -71,6 +73,16 @@ export function planOf(type: MessageType<object>): Plan {
 export function nestedPlan(field: FieldPlan): Plan {
   field.nested ??= planOf(field.type!());
   return field.nested;
+}
+
+/** The fields that can be set in `message`. Looking up 30 absent members of a oneof costs more than the encoding. */
+export function fieldsOf({ fields, fieldsWith }: Plan, message: Fielded): readonly FieldPlan[] {
+  if (fieldsWith === undefined) return fields;
+  for (const name in message) {
+    const fewer = fieldsWith.get(name);
+    if (fewer !== undefined && message[name] !== undefined) return fewer;
+  }
+  return fields;
 }
 
 /** A message with all fields unset. */
@@ -141,7 +153,11 @@ function makePlan(type: MessageType<object>): Plan {
   }
   const depthMax = MESSAGE_DEPTH_MAX + (type.name.startsWith('roster.') ? ENVELOPE_DEPTH : 0);
   const inOrder = [...fields].sort((a, b) => a.number - b.number);
-  const plan = { name: type.name, depthMax, fields: inOrder, byNumber, template, lists };
+  const wide = fields
+    .filter(({ rivals }) => rivals.length >= SHAPED_ONEOF_MAX)
+    .map(({ name, rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
+  const fieldsWith = wide.length === 0 ? undefined : new Map(wide);
+  const plan = { name: type.name, depthMax, fields: inOrder, fieldsWith, byNumber, template, lists };
   plans.set(type, plan);
   return plan;
 }
