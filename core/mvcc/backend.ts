@@ -69,7 +69,7 @@ export interface LentRow {
 export interface Backend {
   /** Returns bytes that later writes do not affect. They are shared: never change them. */
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined;
-  /** Like {@link get}, for callers that copy the bytes at once: they are valid until the next read from the backend. */
+  /** Like {@link get}, for callers that copy the bytes at once: valid until the next use of the backend. */
   getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   /**
    * Visits keys in ascending byte order from `from` (inclusive) to `to` (exclusive; `undefined` for the end), until

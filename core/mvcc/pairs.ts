@@ -3,8 +3,8 @@
  * its encoding.
  */
 import { assert } from '../util/assert.ts';
-import { type ByteString, EMPTY_BYTES, toByteString } from '../util/bytes.ts';
-import { decode, encode } from '../wire/binary.ts';
+import { type ByteString, EMPTY_BYTES, Slabs, toByteString } from '../util/bytes.ts';
+import { decode, encode, encodeLent } from '../wire/binary.ts';
 import { encodedOf, withEncoded } from '../wire/encoded.ts';
 import { KeyValue } from '../wire/messages.ts';
 import { Reader } from '../wire/reader.ts';
@@ -15,6 +15,12 @@ import { REVISION_BYTES, revisionKey, tombstoneKey } from './revision.ts';
 
 /** Number and wire type of mvccpb.KeyValue's fields. */
 const HEAD_TAGS = { key: 0x0a, created: 0x10, modified: 0x18, version: 0x20, lease: 0x30 } as const;
+
+/** Larger pairs are cached only once they are read: each would take the place of a hundred small ones. */
+export const CACHED_WRITE_BYTES_MAX = 32 * 1024;
+
+/** A cached pair must not keep the requests and responses in memory that were encoded beside it. */
+const slabs = new Slabs();
 
 export class Pairs {
   readonly #backend: Backend;
@@ -30,13 +36,16 @@ export class Pairs {
     const { created, version } = entry.last;
     const { key } = entry;
     const pair: KeyValue = { key, create_revision: created, mod_revision: main, version, value, lease };
-    const bytes = encode(KeyValue, pair);
+    const encoded = encodeLent(KeyValue, pair);
+    const bytes = slabs.allocate(encoded.length);
+    bytes.set(encoded);
     // `value` is a view into the request; the pair must not keep all of that in memory.
     const start = valueOffset(pair);
     pair.value = value.length === 0 ? EMPTY_BYTES : bytes.subarray(start, start + value.length);
     withEncoded(pair, bytes);
     this.#backend.put('key', revisionKey(main, sub), bytes);
-    this.#cache.keep(entry, bytes);
+    if (bytes.length <= CACHED_WRITE_BYTES_MAX) this.#cache.keep(entry, bytes);
+    else this.#cache.forget(entry);
     return pair;
   }
 

@@ -63,22 +63,32 @@ export function prefixEnd(prefix: ByteString): ByteString {
 
 const SLAB_BYTES = 8192;
 const SLAB_PIECE_BYTES_MAX = SLAB_BYTES / 4;
-let slab = new ArrayBuffer(SLAB_BYTES);
-let slabUsed = 0;
 
 /**
- * Allocates uninitialized memory. Small pieces come from a shared slab, at a tenth of the cost of an ArrayBuffer each,
- * so a piece that is kept keeps 8 KiB in memory.
+ * Allocates uninitialized memory. Small pieces share a slab, at a tenth of the cost of an ArrayBuffer each, so a piece
+ * that is kept keeps 8 KiB in memory. Pieces that live long should therefore have slabs of their own.
  */
-export function allocateBytes(length: number): Uint8Array {
-  if (length > SLAB_PIECE_BYTES_MAX) return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
-  if (slabUsed + length > SLAB_BYTES) {
-    slab = new ArrayBuffer(SLAB_BYTES);
-    slabUsed = 0;
+export class Slabs {
+  #slab = new ArrayBuffer(SLAB_BYTES);
+  #used = 0;
+
+  allocate(length: number): Uint8Array {
+    if (length > SLAB_PIECE_BYTES_MAX) return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
+    if (this.#used + length > SLAB_BYTES) {
+      this.#slab = new ArrayBuffer(SLAB_BYTES);
+      this.#used = 0;
+    }
+    const piece = new Uint8Array(this.#slab, this.#used, length);
+    this.#used += (length + 7) & ~7;
+    return piece;
   }
-  const piece = new Uint8Array(slab, slabUsed, length);
-  slabUsed += (length + 7) & ~7;
-  return piece;
+}
+
+const shared = new Slabs();
+
+/** Allocates uninitialized memory for short use: see {@link Slabs}. */
+export function allocateBytes(length: number): Uint8Array {
+  return shared.allocate(length);
 }
 
 /**

@@ -124,6 +124,21 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       view.close();
     });
 
+    it('gives out large values that later writes and commits do not change', async () => {
+      const given: Uint8Array[] = [];
+      const value = (round: number) => `${round}`.repeat(100_000);
+      for (let round = 0; round < 6; round += 2) {
+        backend.put('key', 'a', bytes(value(round)));
+        const done = commit(backend);
+        backend.put('key', 'b', bytes(value(round + 1)));
+        given.push(backend.get('key', 'a')!);
+        await done;
+        backend.put('meta', 'c', bytes(value(9)));
+        backend.scan('key', 'b', undefined, (_key, row) => given.push(row) > 0);
+      }
+      expect(given.map((row) => toByteString(row))).toEqual([0, 1, 2, 3, 4, 5].map(value));
+    });
+
     it('reads its own writes, committed or not', async () => {
       backend.put('meta', 'a', bytes('1'));
       expect(backend.get('meta', 'a')).toEqual(bytes('1'));

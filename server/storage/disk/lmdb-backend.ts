@@ -18,6 +18,7 @@ import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { sleep } from '../../../host/wait.ts';
 import { diskError, isFullDisk } from './disk-error.ts';
+import { LargeValues } from './large-values.ts';
 import { checkStoreDirectory, DATA_FILE, openError } from './lmdb-check.ts';
 import { RowWriter } from './lmdb-rows.ts';
 import { getLent, LmdbRow, LmdbView, ROW_OPTIONS, scanLent, type Table, TableCursor } from './lmdb-table.ts';
@@ -48,6 +49,8 @@ const PAGE_BYTES = 4096;
 
 interface Commit {
   generation: Generation;
+  /** Frees the large values of the generation. */
+  free: () => void;
   done: (error?: Error) => void;
 }
 
@@ -56,6 +59,7 @@ export class LmdbBackend implements Backend {
   readonly #tables: Readonly<Record<Bucket, Table>>;
   readonly #writer: RowWriter;
   readonly #overlay = new Overlay();
+  readonly #large = new LargeValues();
   /** Reused for every borrowed row. */
   readonly #lent = new LmdbRow();
   readonly #file: string;
@@ -120,7 +124,8 @@ export class LmdbBackend implements Backend {
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined {
     this.#assertOpen();
     const row = this.#overlay.get(bucket, key);
-    return row === undefined ? this.#tables[bucket].get(key) : (row ?? undefined);
+    if (row === undefined) return this.#tables[bucket].get(key);
+    return row === null ? undefined : this.#large.lasting(row);
   }
 
   getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined {
@@ -139,7 +144,7 @@ export class LmdbBackend implements Backend {
     if (to !== undefined && to <= from) return;
     const below = new TableCursor(this.#tables[bucket], from, to, undefined);
     try {
-      this.#overlay.scan(bucket, from, to, below, visit);
+      this.#overlay.scan(bucket, from, to, below, (key, value) => visit(key, this.#large.lasting(value)));
     } finally {
       below.close();
     }
@@ -156,7 +161,7 @@ export class LmdbBackend implements Backend {
 
   put(bucket: Bucket, key: ByteString, value: Uint8Array): void {
     this.#assertOpen();
-    this.#overlay.set(bucket, key, value);
+    this.#overlay.set(bucket, key, this.#large.hold(value));
   }
 
   delete(bucket: Bucket, key: ByteString): void {
@@ -166,7 +171,7 @@ export class LmdbBackend implements Backend {
 
   commit(done: (error?: Error) => void): void {
     this.#assertOpen();
-    this.#queue.push({ generation: this.#overlay.seal(), done });
+    this.#queue.push({ generation: this.#overlay.seal(), free: this.#large.seal(), done });
     if (!this.#running) void this.#run();
   }
 
@@ -208,7 +213,10 @@ export class LmdbBackend implements Backend {
       this.#onCommit?.(performance.now() - beganMs);
       if (this.#failure === undefined) {
         this.#size = undefined;
-        for (const commit of commits) this.#overlay.drop(commit.generation);
+        for (const { generation, free } of commits) {
+          this.#overlay.drop(generation);
+          free();
+        }
       }
       for (const commit of commits) commit.done(this.#failure);
     }
