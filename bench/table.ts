@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { type Measurement, type Results, thisMachine, work } from './measurement.ts';
-import { failures, generatorTable, goalTable, machineLine, short } from './report/tables.ts';
+import { failures, generatorTable, goalTable, machineLine, rateTable, short } from './report/tables.ts';
 import { RESULTS_FOLDER, saveResults } from './results.ts';
 import { type ServerName, serverNames } from './servers.ts';
 import { calmSection } from './workloads/calm.ts';
@@ -32,6 +32,7 @@ const sections: readonly Section[] = [
 
 const FULL: Scale = {
   seconds: 5,
+  openSeconds: 10,
   rounds: 5,
   clients: [1, 100, 1000],
   valueBytes: [16, 256, 4096, 65_536],
@@ -45,6 +46,7 @@ const FULL: Scale = {
 const QUICK: Scale = {
   ...FULL,
   seconds: 1,
+  openSeconds: 1,
   rounds: 1,
   sizes: [1000, 10_000],
   revisions: 20_000,
@@ -58,6 +60,7 @@ const help = `npm run bench -- table [options]
   --seconds 5          length of one run
   --rounds 5           runs of each server, alternating
   --folder DIR         folder for the data directories (default: the system's temporary folder)
+  --before DIR         compare with another built checkout instead of etcd; saves nothing
   --only roster|etcd   measure only this server
   --out ${RESULTS_FOLDER}  folder for the results`;
 
@@ -70,6 +73,7 @@ export async function benchTable(args: string[]): Promise<void> {
       seconds: { type: 'string' },
       rounds: { type: 'string' },
       folder: { type: 'string' },
+      before: { type: 'string' },
       only: { type: 'string' },
       out: { type: 'string', default: RESULTS_FOLDER },
       help: { type: 'boolean', default: false },
@@ -86,8 +90,11 @@ export async function benchTable(args: string[]): Promise<void> {
   const unknown = wanted?.find((name) => !sections.some((section) => section.name === name));
   if (unknown !== undefined) throw new Error(`unknown section ${unknown}\n${help}`);
   const chosen = sections.filter(({ name }) => wanted === undefined || wanted.includes(name));
-  const servers = serverNames.filter((name) => values.only === undefined || values.only === name);
-  const results = await runSections(chosen, scale, servers, { quick: values.quick, folder: values.folder });
+  const { quick, folder, before } = values;
+  const compared = before === undefined ? serverNames : (['before', 'roster'] as const);
+  const servers = compared.filter((name) => values.only === undefined || values.only === name);
+  const results = await runSections(chosen, scale, servers, { quick, folder, before });
+  if (before !== undefined) return console.log(`\nCells show before / now.\n\n${rateTable(results.measurements)}`);
   const path = await saveResults(results, values.out);
   tell(results, path);
 }
@@ -96,7 +103,7 @@ async function runSections(
   chosen: readonly Section[],
   scale: Scale,
   servers: readonly ServerName[],
-  { quick, folder }: { quick: boolean; folder: string | undefined },
+  { quick, folder, before }: { quick: boolean } & Pick<SectionRun, 'folder' | 'before'>,
 ): Promise<Results> {
   const startMs = performance.now();
   const startedAt = new Date().toISOString();
@@ -105,6 +112,7 @@ async function runSections(
     scale,
     servers,
     folder,
+    before,
     record: (measurement) => {
       measurements.push(measurement);
       console.log(`    ${line(measurement)}`);

@@ -1,7 +1,7 @@
 /** The performance goals, and whether a run has met them. */
 import type { Figures, Measurement, Work } from '../measurement.ts';
 import { OPEN_PUTS } from '../workloads/put.ts';
-import { matching, pairOf, valuesOf } from './summary.ts';
+import { matching, pairOf, ratiosOf, valuesOf } from './summary.ts';
 
 export type Verdict = 'met' | 'missed' | 'failed' | 'not measured';
 
@@ -9,6 +9,8 @@ export interface GoalRow {
   readonly what: string;
   /** The value that is compared with the goal: the ratio of Roster to etcd, or Roster's own value. */
   readonly reached: number | undefined;
+  /** The ratio of each round. */
+  readonly rounds?: readonly number[];
   /** Ratios have the unit `x`, other goals the unit of Roster's value. */
   readonly goal: { readonly atLeast?: number; readonly atMost?: number; readonly unit: 'x' | 'ms' };
   readonly verdict: Verdict;
@@ -25,6 +27,7 @@ export const rates: readonly (readonly [what: string, wanted: Partial<Work>, atL
   ['put, 3 nodes, 1 client', ONE_CLIENT, 1.1],
   ['put, 3 nodes, 100 clients', { work: 'put', nodes: 3, clients: 100, valueBytes: 256 }, 2],
   ['put, 3 nodes, 1,000 clients', { work: 'put', nodes: 3, clients: 1000, valueBytes: 256 }, 2.5],
+  ['put of 64 KiB, 1 node, 100 clients', { work: 'put', nodes: 1, clients: 100, valueBytes: 65_536 }, 1.5],
   ['linearizable range of one key, 100 clients', { work: 'linearizable range', nodes: 1, keys: 1, clients: 100 }, 2.5],
   [
     'linearizable range of one key, 1,000 clients',
@@ -49,6 +52,7 @@ const costs: readonly (readonly [nodes: number, clients: number, atMost: number]
   [3, 1000, 0.4],
 ];
 const P999_AT_MOST = 1;
+const DURATION_AT_MOST = 2;
 const MEMORY_AT_MOST = 1;
 const START_AT_MOST = 1;
 const COMPACTION_AT_MOST = 1.5;
@@ -72,6 +76,11 @@ export function goalRows(measurements: readonly Measurement[]): GoalRow[] {
     }),
     largestRow(measurements, 'resident memory', 'stored keys', 'residentBytes', MEMORY_AT_MOST),
     largestRow(measurements, 'start-up', 'start-up', 'startSeconds', START_AT_MOST),
+    ...['list of everything', 'snapshot', 'compaction', 'restore'].map((name) =>
+      ratioRow(measurements, `duration of a ${name}`, { work: `small puts: ${name}` }, 'tookSeconds', {
+        atMost: DURATION_AT_MOST,
+      }),
+    ),
     compactionRow(measurements),
     loopRow(measurements),
   ];
@@ -91,6 +100,7 @@ function ratioRow(
   return {
     what,
     reached: ratio,
+    rounds: ratiosOf(found, figure),
     goal: { ...bounds, unit: 'x' },
     verdict: verdict(ratio, bounds, found),
   };

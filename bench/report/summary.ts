@@ -3,7 +3,7 @@ import { median } from '../histogram.ts';
 import type { Figures, Measurement, Subject, Work } from '../measurement.ts';
 
 export interface Pair {
-  /** Medians over the rounds. */
+  /** Medians over the rounds. In a run beside another checkout, that one takes the place of etcd. */
   readonly etcd: number | undefined;
   readonly roster: number | undefined;
   /** Roster divided by etcd: the median of the ratios of all rounds. */
@@ -25,14 +25,22 @@ export function valuesOf(measurements: readonly Measurement[], server: Subject, 
 export function pairOf(measurements: readonly Measurement[], wanted: Partial<Work>, figure: keyof Figures): Pair {
   const found = matching(measurements, wanted);
   const middle = (server: Subject): number | undefined => medianOf(valuesOf(found, server, figure));
+  return { etcd: middle(peerOf(found)), roster: middle('roster'), ratio: medianOf(ratiosOf(found, figure)) };
+}
+
+/** Roster divided by etcd, for each round of one workload. */
+export function ratiosOf(found: readonly Measurement[], figure: keyof Figures): number[] {
   const rounds = [...new Set(found.map(({ round }) => round))];
-  const ratios = rounds.flatMap((round) => {
+  return rounds.flatMap((round) => {
     const ofRound = found.filter((measurement) => measurement.round === round);
-    const [etcd] = valuesOf(ofRound, 'etcd', figure);
+    const [peer] = valuesOf(ofRound, peerOf(found), figure);
     const [roster] = valuesOf(ofRound, 'roster', figure);
-    return etcd === undefined || roster === undefined || etcd === 0 ? [] : [roster / etcd];
+    return peer === undefined || roster === undefined || peer === 0 ? [] : [roster / peer];
   });
-  return { etcd: middle('etcd'), roster: middle('roster'), ratio: medianOf(ratios) };
+}
+
+function peerOf(found: readonly Measurement[]): Subject {
+  return found.some(({ server }) => server === 'before') ? 'before' : 'etcd';
 }
 
 export function medianOf(values: readonly number[]): number | undefined {

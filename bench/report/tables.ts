@@ -24,10 +24,9 @@ export function short(value: number | undefined): string {
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }
 
-/** Names no figures, because the other tables have them. */
 export function goalTable(measurements: readonly Measurement[]): string {
-  const rows = goalRows(measurements).map((row) => [row.what, bound(row), row.verdict]);
-  return table(['work', 'goal', 'verdict'], rows, [1]);
+  const rows = goalRows(measurements).map((row) => [row.what, bound(row), reached(row), row.verdict]);
+  return table(['work', 'goal', 'reached (single rounds)', 'verdict'], rows, [1]);
 }
 
 /** The throughput of the workloads that have a goal. */
@@ -39,6 +38,11 @@ export function briefTable(measurements: readonly Measurement[]): string {
     return [what, times, `${short(etcd)} / ${short(roster)}`, `${short(p99.etcd)} / ${short(p99.roster)}`];
   });
   return table(['work', 'ratio', 'per second, etcd / Roster', 'p99 ms, etcd / Roster'], rows, [1, 2, 3]);
+}
+
+function reached({ reached: value, rounds = [] }: GoalRow): string {
+  const spread = rounds.length > 1 ? ` (${short(Math.min(...rounds))} to ${short(Math.max(...rounds))})` : '';
+  return short(value) + spread;
 }
 
 function bound({ goal }: GoalRow): string {

@@ -30,8 +30,6 @@ const SETTLE_MS = 3000;
 const PHASE_TIMEOUT_MS = 600_000;
 /** Formatting the metrics delays the puts, so it must be rare. */
 const COMPACTION_LOOK_MS = 4000;
-/** Lists or snapshots in each phase. */
-const TIMES = 2;
 /** Estimate. */
 const WRITES_PER_SECOND = 12_000;
 
@@ -46,7 +44,8 @@ type Beside = (member: MemberUnderTest) => Promise<unknown>;
 
 export const calmSection: Section = {
   name: 'calm',
-  estimateSeconds: ({ revisions, seconds }) => 2 * (revisions / WRITES_PER_SECOND + 4 * (2 * seconds + 5) + 20),
+  estimateSeconds: ({ revisions, seconds, rounds }) =>
+    2 * (revisions / WRITES_PER_SECOND + rounds * (seconds + 6) + 40),
   run: (run) => oneByOne(run, 1, calmWork('idle', run), (cluster) => measure(run, cluster)),
 };
 
@@ -71,14 +70,18 @@ async function measure(run: SectionRun, cluster: ClusterUnderTest): Promise<void
     const phases: readonly (readonly [string, Beside | undefined])[] = [
       ['idle', undefined],
       ['list of everything', (of) => listed(of, scale.bigKeys)],
-      ['snapshot', repeated(snapshot)],
+      ['snapshot', snapshot],
       ['compaction', compacted],
     ];
     for (const [phase, beside] of phases) {
       progress(`${cluster.name}: small puts, ${phase}`);
-      await recorded(run, calmWork(phase, run), cluster.name, 0, () =>
-        within(PHASE_TIMEOUT_MS, phase, measurePhase(cluster, load, scale.seconds, beside)),
-      );
+      // A compaction uses up the revisions.
+      const rounds = beside === compacted ? 1 : scale.rounds;
+      for (let round = 0; round < rounds; round++) {
+        await recorded(run, calmWork(phase, run), cluster.name, round, () =>
+          within(PHASE_TIMEOUT_MS, phase, measurePhase(cluster, load, scale.seconds, beside)),
+        );
+      }
       await sleep(SETTLE_MS);
     }
   } finally {
@@ -87,7 +90,7 @@ async function measure(run: SectionRun, cluster: ClusterUnderTest): Promise<void
   }
 }
 
-/** Makes small puts until `beside` has finished, and for a minimum time. `tookSeconds` is the duration of `beside`. */
+/** Makes small puts until `beside` has finished, or else for `seconds`. `tookSeconds` is the duration of `beside`. */
 async function measurePhase(
   cluster: ClusterUnderTest,
   load: Load,
@@ -102,8 +105,7 @@ async function measurePhase(
   const working = (beside?.(member) ?? Promise.resolve()).finally(() => {
     tookSeconds = (performance.now() - startMs) / 1000;
   });
-  // The phase of a compaction ends with it; the others have a minimum length.
-  const minimumMs = beside === compacted ? 0 : seconds * 2000;
+  const minimumMs = beside === undefined ? seconds * 1000 : 0;
   const goesOn = (): boolean => tookSeconds === undefined || performance.now() - startMs < minimumMs;
   const [result] = await Promise.all([load.run(goesOn, { perSecond: PUTS_PER_SECOND }), working]);
   const loop = await member.endLoop();
@@ -112,12 +114,6 @@ async function measurePhase(
   if (beside !== undefined && tookSeconds !== undefined) figures.tookSeconds = tookSeconds;
   if (loop !== undefined) Object.assign(figures, { loopP999Ms: loop.p999Ms, loopMaxMs: loop.maxMs });
   return figures;
-}
-
-function repeated(once: Beside): Beside {
-  return async (member) => {
-    for (let i = 0; i < TIMES; i++) await once(member);
-  };
 }
 
 /**
@@ -141,7 +137,7 @@ async function compactions({ port }: MemberUnderTest): Promise<number> {
 async function listed({ port }: MemberUnderTest, keys: number): Promise<void> {
   const lister = new Lister(port, 'Range', keys * BIG_VALUE_BYTES);
   try {
-    while (lister.lists < TIMES) {
+    while (lister.lists === 0) {
       if (lister.failed !== undefined) throw lister.failed;
       await sleep(20);
     }

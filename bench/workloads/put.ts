@@ -79,11 +79,11 @@ const putValues: Section = {
 
 const putOpen: Section = {
   name: 'put-open',
-  estimateSeconds: (scale) => loadSeconds(scale, 1) + 2 * WARM_UP.seconds,
+  estimateSeconds: (scale) => loadSeconds({ ...scale, seconds: scale.openSeconds }, 1) + 2 * WARM_UP.seconds,
   run: (run) =>
     together(run, 1, async (clusters) => {
       await warmUpAll(run, clusters);
-      await compare(run, clusters, {
+      await compare({ ...run, scale: { ...run.scale, seconds: run.scale.openSeconds } }, clusters, {
         what: work(OPEN_PUTS, { clients: CLIENTS, valueBytes: VALUE_BYTES }),
         prepare: (cluster) => unary(cluster, CLIENTS, [puts(VALUE_BYTES)], OPEN_PER_SECOND),
       });

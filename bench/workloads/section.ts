@@ -10,6 +10,8 @@ import { type ClusterUnderTest, type ServerName, startServers } from '../servers
 export interface Scale {
   /** Length of one run. */
   readonly seconds: number;
+  /** The same in an open loop, which needs longer for enough requests behind its p99.9. */
+  readonly openSeconds: number;
   /** Runs of each server, alternating. */
   readonly rounds: number;
   readonly clients: readonly number[];
@@ -29,6 +31,8 @@ export interface SectionRun {
   readonly scale: Scale;
   readonly servers: readonly ServerName[];
   readonly folder: string | undefined;
+  /** The built checkout of the server `before`. */
+  readonly before: string | undefined;
   record(measurement: Measurement): void;
   progress(text: string): void;
 }
@@ -53,6 +57,10 @@ export function warmUpSeconds(scale: Scale): number {
   return Math.min(2, scale.seconds);
 }
 
+function start({ folder, before }: SectionRun, name: ServerName, nodes: number): Promise<ClusterUnderTest> {
+  return startServers(name, nodes, { folder, flags: ROOMY, checkout: name === 'before' ? before : undefined });
+}
+
 /** Runs `body` with all servers started, so that they can be measured alternately. */
 export async function together(
   run: SectionRun,
@@ -61,8 +69,7 @@ export async function together(
 ): Promise<void> {
   const clusters: ClusterUnderTest[] = [];
   try {
-    for (const name of run.servers)
-      clusters.push(await startServers(name, nodes, { folder: run.folder, flags: ROOMY }));
+    for (const name of run.servers) clusters.push(await start(run, name, nodes));
     await body(clusters);
   } finally {
     for (const cluster of clusters) await cluster.stop();
@@ -78,7 +85,7 @@ export async function oneByOne(
 ): Promise<void> {
   for (const name of run.servers) {
     try {
-      const cluster = await startServers(name, nodes, { folder: run.folder, flags: ROOMY });
+      const cluster = await start(run, name, nodes);
       try {
         await body(cluster);
       } finally {

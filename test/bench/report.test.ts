@@ -97,7 +97,7 @@ describe('the report of a run', () => {
   it('shows the goals, all measurements, the failures, and a chart for each measured growth', () => {
     const page = generated(results);
     expect(page).toContain('2026-01-02, 2 cores (P), 8 GiB of memory, Linux 6.1, Node 20.20.2, etcd 3.4.23; 2 minutes');
-    expect(page).toMatch(/\| put, 1 node, 100 clients +\| +>= 2x \| met/);
+    expect(page).toMatch(/\| put, 1 node, 100 clients +\| +>= 2x \| 3.00 +\| met/);
     expect(page).toMatch(/\| put, 1 node, 100 clients, 256 B values +\| +100 \/ 300 \| +3\.00x/);
     expect(page).toContain('- delete, 1 node, etcd: the server <ended>');
     expect([...growthCharts(measurements).keys()]).toEqual(['put-clients']);
