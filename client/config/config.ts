@@ -54,6 +54,8 @@ const checkConfig = namesCheck<ConfigOptions<unknown>>({
   secretKeyFile: 'call',
 });
 
+type Wait = (signal: AbortSignal) => Promise<void>;
+
 /** How many configurations this program has told of. */
 let told = 0;
 
@@ -105,8 +107,9 @@ export class Config<T = ConfigTree> extends Live<T> {
           () => this.#read(signal),
           (error) => this.failed(error),
         );
+        const keysChanged = await this.#followKeyFile();
         await this.#use(snapshot, signal);
-        await this.#untilChanged(snapshot.revision + 1, signal);
+        await this.#untilChanged(snapshot.revision + 1, keysChanged, signal);
         await sleep(SETTLE_MS, signal);
       }
     } finally {
@@ -161,6 +164,15 @@ export class Config<T = ConfigTree> extends Live<T> {
     return openLayers(snapshot.layers, this.#secretKeyFile);
   }
 
+  /** Called before the key file is read, so that no change after that is missed. */
+  async #followKeyFile(): Promise<Wait | undefined> {
+    const file = this.#secretKeyFile;
+    if (file === undefined) return undefined;
+    const { keysChanged, stampOf } = await import('../sealed/key-file.ts');
+    const stamp = await stampOf(file);
+    return (signal) => keysChanged(file, stamp, signal);
+  }
+
   async #tell(signal: AbortSignal): Promise<void> {
     const service = this.#service;
     this.#service = undefined;
@@ -195,7 +207,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   }
 
   /** Resolves when a key has changed at `fromRevision` or later, or when that can no longer be told. */
-  async #untilChanged(fromRevision: number, signal: AbortSignal): Promise<void> {
+  async #untilChanged(fromRevision: number, keysChanged: Wait | undefined, signal: AbortSignal): Promise<void> {
     const watch = async (prefix: string, until: AbortSignal) => {
       const items = this.#client.watch(prefix, {
         prefix: true,
@@ -207,10 +219,9 @@ export class Config<T = ConfigTree> extends Live<T> {
       for await (const { kind } of items) if (kind !== 'progress') return;
     };
     const prefixes = [...this.#prefixes, ...(this.#releases?.watched ?? [])];
-    const keyFile = this.#secretKeyFile;
     await within(signal, async (until) => {
       const changes = prefixes.map((prefix) => watch(prefix, until));
-      if (keyFile !== undefined) changes.push((await import('../sealed/key-file.ts')).keysChanged(keyFile, until));
+      if (keysChanged !== undefined) changes.push(keysChanged(until));
       await Promise.race(changes);
     });
   }

@@ -4,42 +4,67 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { SpringCipher } from './spring-cipher.ts';
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const KEY_BYTES = 32;
 const SEALED = /sealed\(([A-Za-z0-9-]{1,32})\.([A-Za-z0-9_-]+)\)/g;
+/** Also finds Spring's texts, with all that may belong to them: those of RSA are base64, and `{key:NAME}` may come first. */
+const ENCRYPTED = new RegExp(`${SEALED.source}|\\{cipher\\}([A-Za-z0-9{][A-Za-z0-9]*)`, 'g');
+const SPRING_PASSWORD = 'cipher';
+const SPRING_SALT = 'cipher-salt';
 
-/** The lines of a key file. The first one seals, and all of them open. */
+interface KeyLines {
+  readonly keys: ReadonlyMap<string, Uint8Array>;
+  readonly spring: SpringCipher | undefined;
+}
+
+function parseLines(text: string, file: string): KeyLines {
+  const keys = new Map<string, Uint8Array>();
+  const spring = new Map<string, string>();
+  for (const [index, raw] of text.split(/\r\n?|\n/).entries()) {
+    // This also removes a byte-order mark.
+    const line = raw.trim();
+    if (line === '' || line.startsWith('#')) continue;
+    const at = `${file}, line ${index + 1}`;
+    const [, name = '', secret = ''] = /^([A-Za-z0-9-]{1,32})\s+(.+)$/.exec(line) ?? [];
+    if (keys.has(name) || spring.has(name)) throw failed(`${at}: there are two keys with the name ${name}`);
+    if (name === SPRING_SALT && !/^(?:[0-9a-f]{2})+$/i.test(secret)) {
+      throw failed(`${at}: expected the hex digits of Spring's encrypt.salt`);
+    }
+    const key = Buffer.from(secret, 'base64url');
+    if (name === SPRING_PASSWORD || name === SPRING_SALT) spring.set(name, secret);
+    else if (/^[A-Za-z0-9_+/-]+=*$/.test(secret) && key.length === KEY_BYTES) keys.set(name, key);
+    else throw failed(`${at}: expected a name and a key, as "rosterctl config seal --new-key" writes them`);
+  }
+  const password = spring.get(SPRING_PASSWORD);
+  return { keys, spring: password === undefined ? undefined : new SpringCipher(password, spring.get(SPRING_SALT)) };
+}
+
+/** The lines of a key file. The first key seals, and all of them open. */
 export class SecretKeys {
   readonly #file: string;
   readonly #keys: ReadonlyMap<string, Uint8Array>;
+  readonly #spring: SpringCipher | undefined;
 
-  private constructor(file: string, keys: ReadonlyMap<string, Uint8Array>) {
+  private constructor(file: string, { keys, spring }: KeyLines) {
     this.#file = file;
     this.#keys = keys;
+    this.#spring = spring;
   }
 
   /** Reads the text of a key file. The errors name `file` and the line, and never have a key in them. */
   static parse(text: string, file: string): SecretKeys {
-    const keys = new Map<string, Uint8Array>();
-    for (const [index, raw] of text
-      .replace(/^\ufeff/, '')
-      .split(/\r\n?|\n/)
-      .entries()) {
-      const line = raw.trim();
-      if (line === '' || line.startsWith('#')) continue;
-      const at = `${file}, line ${index + 1}`;
-      const [, name, secret] = /^([A-Za-z0-9-]{1,32})\s+([A-Za-z0-9_+/-]+)=*$/.exec(line) ?? [];
-      const key = Buffer.from(secret ?? '', 'base64url');
-      if (name === undefined || key.length !== KEY_BYTES) {
-        throw failed(`${at}: expected a name and a key, as "rosterctl config seal --new-key" writes them`);
-      }
-      if (keys.has(name)) throw failed(`${at}: there are two keys with the name ${name}`);
-      keys.set(name, key);
-    }
-    if (keys.size === 0) throw failed(`${file} has no key`);
-    return new SecretKeys(file, keys);
+    const lines = parseLines(text, file);
+    if (lines.keys.size === 0 && lines.spring === undefined) throw failed(`${file} has no key`);
+    return new SecretKeys(file, lines);
+  }
+
+  /** The text of a key file with another key before its own. */
+  static withNewKey(text: string, file: string, name: string): string {
+    if (parseLines(text, file).keys.has(name)) throw failed(`${file} already has a key ${name}; choose another name`);
+    return SecretKeys.newLine(name) + text;
   }
 
   /** A line for a key file. */
@@ -47,11 +72,20 @@ export class SecretKeys {
     if (!/^[A-Za-z0-9-]{1,32}$/.test(name)) {
       throw failed(`the name of a key has up to 32 letters, digits and hyphens, not ${JSON.stringify(name)}`);
     }
+    if (name === SPRING_PASSWORD || name === SPRING_SALT) {
+      throw failed(`the name ${name} is reserved for Spring's {cipher} values; choose another one`);
+    }
     return `${name} ${randomBytes(KEY_BYTES).toString('base64url')}\n`;
   }
 
+  get names(): string[] {
+    return [...this.#keys.keys()];
+  }
+
   seal(text: string): string {
-    const [[name, key]] = [...this.#keys] as [[string, Uint8Array]];
+    const [first] = this.#keys;
+    if (first === undefined) throw failed(`${this.#file} has no key that seals; add one with --new-key NAME`);
+    const [name, key] = first;
     const nonce = randomBytes(NONCE_BYTES);
     const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(name));
     const data = Buffer.concat([nonce, cipher.update(text, 'utf8'), cipher.final(), cipher.getAuthTag()]);
@@ -60,16 +94,27 @@ export class SecretKeys {
 
   /** Opens every sealed text in `text`. Passes each to `onOpened`. Throws if one cannot be opened. */
   open(text: string, onOpened?: (secret: string) => void): string {
-    return text.replace(SEALED, (_, name: string, data: string) => {
-      const secret = this.#open(name, data);
+    return text.replace(ENCRYPTED, (whole, name: string, data: string, hex: string | undefined) => {
+      // Without Spring's password, the text is for a program that opens it itself.
+      if (hex !== undefined && this.#spring === undefined) return whole;
+      const secret = hex === undefined ? this.#open(name, data) : this.#openSpring(hex);
       onOpened?.(secret);
       return secret;
     });
   }
 
-  /** Seals every sealed text in `text` again, with the first key. */
+  /** Seals every sealed text in `text` again, with the first key. Spring's texts stay, because Spring reads no others. */
   renew(text: string): string {
     return text.replace(SEALED, (_, name: string, data: string) => this.seal(this.#open(name, data)));
+  }
+
+  #openSpring(hex: string): string {
+    if (hex.length % 32 !== 0 || !/^[0-9a-f]+$/i.test(hex)) {
+      throw failed('the {cipher} text is incomplete, or needs a key store or RSA, which are not supported');
+    }
+    const secret = this.#spring?.open(hex);
+    if (secret === undefined) throw failed(`encrypted with another password or salt than the cipher in ${this.#file}`);
+    return secret;
   }
 
   #open(name: string, encoded: string): string {
@@ -91,5 +136,5 @@ export class SecretKeys {
 
 const failed = (text: string): Error => otherError(GrpcStatus.FAILED_PRECONDITION, text);
 
-/** Whether a value has a sealed text in it. */
-export const isSealed = (text: string): boolean => text.search(SEALED) >= 0;
+/** Whether a value has a sealed text in it, or one of Spring's. */
+export const isSealed = (text: string): boolean => text.search(ENCRYPTED) >= 0;

@@ -28,12 +28,12 @@ export function addSealCommand(config: Command, context: Context): void {
       `
 Reads the secret from standard input, or asks for it. The store, its console and
 its backups only have the sealed text. Programs open it with the option
-secretKeyFile of client.config.
+secretKeyFile of client.config, and roster confd with --secret-key-file.
 
 Examples:
   $ rosterctl config seal --secret-key-file team.key --new-key k1
-  $ rosterctl config publish /config/web/ -m "Password of db1" \\
-      db/password="$(rosterctl config seal --secret-key-file team.key)"`,
+  $ sealed=$(rosterctl config seal --secret-key-file team.key) &&
+      rosterctl config publish /config/web/ password="$sealed" -m "For db1"`,
     )
     .action(async (flags: SealFlags) => {
       const { secretKeyFile: file, newKey, open, renew } = flags;
@@ -43,22 +43,27 @@ Examples:
       }
       if (newKey !== undefined) {
         await addSecretKey(file, newKey);
-        context.print(`Wrote ${file}. Copy it to the machines that may read secrets, and never into the store.`);
+        context.print(`Wrote ${file}. Copy it to the machines that may read secrets,\nand never into the store.`);
         return;
       }
       const keys = await readSecretKeys(file);
-      const input = await secretFrom(context.io);
-      if (open === undefined && renew === undefined) {
-        context.print(keys.seal(withoutLineEnd(input)));
+      const seals = open === undefined && renew === undefined;
+      const input = await secretFrom(context.io, seals ? 'Text to seal: ' : 'Sealed text: ');
+      if (seals) {
+        context.print(keys.seal(secretOf(input)));
         return;
       }
       if (!isSealed(input)) throw new CommandError('there is no sealed text in the input', Exit.ERROR);
-      context.io.stdout.write(open === true ? keys.open(input) : keys.renew(input));
+      const output = open === true ? keys.open(input) : keys.renew(input);
+      if (open === true && output === input) {
+        throw new CommandError(`to open {cipher} texts, add a line "cipher PASSWORD" to ${file}`, Exit.ERROR);
+      }
+      context.io.stdout.write(output);
     });
 }
 
-async function secretFrom(io: Io): Promise<string> {
-  if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await askSecret(io, 'Text to seal: ')}\n`;
+async function secretFrom(io: Io, question: string): Promise<string> {
+  if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await askSecret(io, question)}\n`;
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of io.stdin) {
@@ -72,6 +77,15 @@ async function secretFrom(io: Io): Promise<string> {
   } catch {
     throw new CommandError('the input is not UTF-8 text', Exit.BAD_ARGUMENTS);
   }
+}
+
+function secretOf(input: string): string {
+  const secret = withoutLineEnd(input);
+  // Most likely a variable that is not set.
+  if (secret === '') throw new CommandError('there is nothing to seal: the input is empty', Exit.ERROR);
+  // Readers open a text once, and would take the inner one for the secret.
+  if (isSealed(secret)) throw new CommandError('the input is sealed already: use --renew or --open', Exit.ERROR);
+  return secret;
 }
 
 /** `echo` adds a line end; a text of several lines keeps its last one, as a certificate needs. */

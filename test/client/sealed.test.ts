@@ -1,13 +1,14 @@
-import { unwatchFile, watchFile } from 'node:fs';
-import { chmod, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../client/index.ts';
-import { keysChanged } from '../../client/sealed/key-file.ts';
+import { addSecretKey, keysChanged, readSecretKeys, stampOf } from '../../client/sealed/key-file.ts';
 import { SecretKeys } from '../../client/sealed/secret-keys.ts';
 import { TestMember } from '../auth/member.ts';
+import { temporaryFolders } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
+import { SPRING, SPRING_VALUES } from '../support/spring-values.ts';
 
 let folder: string;
 let file: string;
@@ -55,6 +56,7 @@ describe('a sealed text', () => {
     ['', 'team.key has no key'],
     ['k1', 'team.key, line 1: expected a name and a key'],
     [`\n${one}k2 c2VjcmV0`, 'team.key, line 3: expected a name and a key'],
+    ['cipher a\ncipher-salt c2VjcmV0', 'team.key, line 2: expected the hex digits'],
     [one + one, 'team.key, line 2: there are two keys with the name k1'],
   ])('needs a complete key file, unlike %j', (text, message) => {
     let error = '';
@@ -68,20 +70,73 @@ describe('a sealed text', () => {
   });
 });
 
-it('a key file that is missing changes when it appears, and not before', async () => {
-  const missing = join(folder, 'later.key');
-  const over = new AbortController();
-  let exists = false;
-  const existed = keysChanged(missing, over.signal).then(() => exists);
-  // Node.js calls each listener once for a file that is not there: when this one has been called, so has the other.
-  const other = join(folder, 'never.key');
-  await new Promise<void>((resolve) => watchFile(other, { persistent: false }, () => resolve()));
-  unwatchFile(other);
-  exists = true;
-  await writeFile(missing, SecretKeys.newLine('k1'), { mode: 0o600 });
-  expect(await existed).toBe(true);
-  over.abort();
-  await rm(missing);
+describe('a {cipher} text of Spring', () => {
+  const keys = SecretKeys.parse(`${SPRING.lines}\r\n${SecretKeys.newLine('k1')}`, 'team.key');
+
+  it.each(SPRING_VALUES)('is opened to $secret', ({ lines, value, secret }) => {
+    expect(SecretKeys.parse(lines, 'team.key').open(`a: '${value}'`)).toBe(`a: '${secret}'`);
+  });
+
+  it('stays as it is without the password, in a renewal, and inside a secret', () => {
+    expect(SecretKeys.parse(SecretKeys.newLine('k1'), 'team.key').open(SPRING.value)).toBe(SPRING.value);
+    expect(keys.renew(SPRING.value)).toBe(SPRING.value);
+    expect(keys.open(keys.seal(SPRING.value))).toBe(SPRING.value);
+  });
+
+  // The second one happens to give a valid padding.
+  it.each(['wrong', '347'])('is refused with the password %s', (password) => {
+    const wrong = SecretKeys.parse(`cipher ${password}`, 'team.key');
+    expect(() => wrong.open(SPRING.value)).toThrow('another password or salt');
+  });
+
+  it.each([SPRING.value.slice(0, -1), '{cipher}AQBz+k/9==', '{cipher}{key:a}00'])('is refused as %s', (value) => {
+    expect(() => keys.open(value)).toThrow('incomplete, or needs a key store or RSA');
+  });
+
+  it('has a line that does not seal', () => {
+    expect(keys.seal('a')).toMatch(/^sealed\(k1\./);
+    expect(() => SecretKeys.parse(SPRING.lines, 'team.key').seal('a')).toThrow('no key that seals');
+    expect(() => SecretKeys.newLine('cipher')).toThrow('reserved');
+  });
+});
+
+describe('a key file', () => {
+  const newFolder = temporaryFolders();
+  const newPath = async () => join(await newFolder({}), 'team.key');
+
+  it('changes when it appears, and not before', async () => {
+    const path = await newPath();
+    const stamp = await stampOf(path);
+    const changed = keysChanged(path, stamp, new AbortController().signal).then(() => readSecretKeys(path));
+    expect(await stampOf(path)).toBe(stamp);
+    await addSecretKey(path, 'k1');
+    expect((await changed).names).toEqual(['k1']);
+  });
+
+  it.each(['utf8', 'utf16le'] as const)('may come from Windows, as %s', async (encoding) => {
+    const path = await newPath();
+    await writeFile(path, `\ufeff${SecretKeys.newLine('k1').trim()}\r\n`, { mode: 0o600, encoding });
+    await addSecretKey(path, 'k2');
+    expect((await readSecretKeys(path)).names).toEqual(['k2', 'k1']);
+  });
+
+  it('gets a new key through a link', async () => {
+    const path = await newPath();
+    await addSecretKey(path, 'k1');
+    await symlink(path, `${path}.link`);
+    await addSecretKey(`${path}.link`, 'k2');
+    expect((await readSecretKeys(path)).names).toEqual(['k2', 'k1']);
+  });
+
+  it('is refused with the reason if it is missing or a folder', async () => {
+    await expect(readSecretKeys(await newPath())).rejects.toThrow('team.key: there is no such file');
+    await expect(readSecretKeys(folder)).rejects.toThrow('it is a folder');
+    await expect(addSecretKey(join(folder, 'no/team.key'), 'k1')).rejects.toThrow('cannot write the key file');
+  });
+
+  it('is not quoted if its content is given as its path', async () => {
+    await expect(readSecretKeys(SecretKeys.newLine('k1'))).rejects.toThrow(/^expected the path .*, not its content$/);
+  });
 });
 
 describe('rosterctl config seal', () => {
@@ -99,7 +154,13 @@ describe('rosterctl config seal', () => {
   });
 
   it('refuses what cannot be meant', async () => {
-    expect(await seal('', '--new-key', 'k1')).toMatchObject({ code: 1, stderr: expect.stringContaining('two keys') });
+    expect(await seal('', '--new-key', 'k1')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('already has'),
+    });
+    expect(await seal('\n')).toMatchObject({ code: 1, stderr: expect.stringContaining('the input is empty') });
+    expect((await seal((await seal('once')).stdout)).stderr).toContain('sealed already');
+    expect((await seal(SPRING.value, '--open')).stderr).toContain('add a line "cipher PASSWORD"');
     expect(await seal('plain\n', '--open')).toMatchObject({ code: 1, stderr: expect.stringContaining('no sealed') });
     expect((await rosterctl(['config', 'seal'])).code).toBe(128);
     await chmod(file, 0o644);
@@ -146,14 +207,24 @@ describe('client.config with a key file', () => {
     expect((await client.config('/config/web/')).value).toEqual({ password: expect.stringMatching(/^sealed\(/) });
   });
 
+  it("opens Spring's values, and goes on when the mode of the file is mended", async () => {
+    const secretKeyFile = join(folder, 'spring.key');
+    await writeFile(secretKeyFile, SPRING.lines, { mode: 0o600 });
+    const config = await client.config('/config/spring/', { secretKeyFile });
+    const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
+    await chmod(secretKeyFile, 0o644);
+    await client.put('/config/spring/password', SPRING.value);
+    expect((await problem).message).toContain('chmod 600');
+    await chmod(secretKeyFile, 0o600);
+    await expect.poll(() => config.value).toEqual({ password: SPRING.secret });
+    config.close();
+  });
+
   it('names the key that is missing, and goes on when the file has it', async () => {
-    const keys = await readFile(file, 'utf8');
     const config = await client.config('/config/app/', { secretKeyFile: file });
     const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
-    await seal('', '--new-key', 'k3');
-    const newer = await readFile(file, 'utf8');
-    const sealed = (await seal('new')).stdout.trimEnd();
-    await writeFile(file, keys);
+    const newer = SecretKeys.newLine('k3');
+    const sealed = SecretKeys.parse(newer, file).seal('new');
     await client.put('/config/app/token', sealed);
     expect((await problem).message).toContain('/config/app/token: sealed with k3, which is not in');
     const changed = new Promise((resolve) => config.once('change', resolve));

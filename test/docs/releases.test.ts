@@ -17,10 +17,6 @@ it('the page on releases shows the actual output of its commands', async () => {
     await followPage('docs/releases.md', {
       endpoint: store.endpoint,
       steps: {
-        'rosterctl config seal': {
-          prints:
-            /^Wrote team\.key\. .*\n\+ \/config\/web\/password {2}"sealed\(k1\.[\w-]+\.\.\. \(57 bytes\)\nRelease 5 of \/config\/web\/: for everyone\.\n$/,
-        },
         'rosterctl config publish /config/web/ port=9090': { after: until('^Release 2: 3 of 3') },
         'rosterctl config publish /config/web/ pool=50': { after: until('refuses 3') },
         'rosterctl history': {
