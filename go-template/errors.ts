@@ -3,6 +3,13 @@
 /** A template cannot be parsed, or a render failed. The message contains the position and never a stored value. */
 export class GoTemplateError extends Error {
   override name = 'GoTemplateError';
+  /** Where a render failed. Quotes only the template. */
+  readonly place: string | undefined;
+
+  constructor(message: string, place?: string) {
+    super(place === undefined ? message : `${place}: ${message}`);
+    this.place = place;
+  }
 }
 
 /** A failure inside a function or an operator. The executor adds the position. */

@@ -73,10 +73,10 @@ export class Executor {
   #located(message: string): GoTemplateError {
     const { file, source } = this.#template;
     const { node } = this.#evaluator;
-    if (node === undefined) return new GoTemplateError(`${file}: ${message}`);
+    if (node === undefined) return new GoTemplateError(message, file);
     const { line, column } = positionAt(source, node.at);
     const place = `${file}:${line}:${column}: executing "${excerpt(this.#name)}" at <${excerpt(nodeText(node))}>`;
-    return new GoTemplateError(`${place}: ${message}`);
+    return new GoTemplateError(message, place);
   }
 
   #write(text: ByteString): void {

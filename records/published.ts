@@ -29,7 +29,7 @@ export interface PublishedTemplate {
   readonly prefixes: readonly string[];
   /**
    * What the template has read: keys, and folders that end with a slash. Of many keys in one folder, only the folder is
-   * told. Left out until the first render.
+   * told. Left out until the first render, and if a path may have been made of a secret.
    */
   readonly reads?: readonly string[] | undefined;
   /** `waiting`: the first render, a check or the reload is not done yet. */

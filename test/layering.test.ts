@@ -264,6 +264,7 @@ const allowed: Record<string, readonly string[]> = {
     'confd/reload',
     'confd/templates',
     'confd/keys',
+    'client/sealed',
     'records',
     'host',
   ],

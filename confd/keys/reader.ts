@@ -37,10 +37,14 @@ export class ReadError extends Error {
   override name = 'ReadError';
 }
 
+/** Returns what a template gets for the value of a complete key. */
+type OpenValue = (key: string, value: string) => string;
+
 export class Reader {
   readonly #tree: KeyTree;
   readonly #prefix: string;
   readonly #scopes: readonly string[];
+  readonly #open: OpenValue | undefined;
   readonly #keys = new Set<string>();
   readonly #names = new Set<string>();
   readonly #globs = new Map<string, GlobRead>();
@@ -48,10 +52,11 @@ export class Reader {
   #visited = 0;
 
   /** `prefix` and `scopes` are normalized paths ('' or `/a/b`). Scopes include the prefix. */
-  constructor(tree: KeyTree, prefix: string, scopes: readonly string[]) {
+  constructor(tree: KeyTree, prefix: string, scopes: readonly string[], open?: OpenValue) {
     this.#tree = tree;
     this.#prefix = prefix;
     this.#scopes = scopes;
+    this.#open = open;
   }
 
   /** Number of keys and folders visited by globs, which measures their cost. */
@@ -163,7 +168,8 @@ export class Reader {
 
   #text(node: KeyNode): string {
     // Callers pass only nodes with a value.
-    return typeof node.value === 'string' ? node.value : bytesToText(node.value!);
+    const text = typeof node.value === 'string' ? node.value : bytesToText(node.value!);
+    return this.#open?.(node.path, text) ?? text;
   }
 
   #children(whole: string): readonly KeyNode[] {

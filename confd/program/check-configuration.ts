@@ -3,6 +3,7 @@
  * backend.
  */
 
+import { readSecretKeys } from '../../client/sealed/key-file.ts';
 import { messageOf } from '../../host/log.ts';
 import { literalOutsideKeys } from '../render/outside-keys.ts';
 import { loadResources, templateFolder } from '../resources/conf-folder.ts';
@@ -41,6 +42,9 @@ export async function checkConfiguration(
     }
   } catch (error) {
     problems.push(messageOf(error));
+  }
+  if (settings.secretKeyFile !== undefined) {
+    await readSecretKeys(settings.secretKeyFile).catch((error: unknown) => problems.push(messageOf(error)));
   }
   for (const note of notes) print(`warning: ${note}\n`);
   for (const problem of problems) print(`error: ${problem}\n`);

@@ -7,6 +7,7 @@ import type { EtcdClient } from '../../client/api.ts';
 import { type Logger, messageOf, silentLogger } from '../../host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
+import { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
@@ -50,6 +51,7 @@ const EXIT_MISSING_KEYS = 3;
 interface Session {
   settings: Settings;
   opened: OpenedBackends;
+  keyFile: SecretKeyFile | undefined;
   log: Logger;
 }
 
@@ -101,9 +103,17 @@ async function begin(settings: Settings, limitMs: number, signal: AbortSignal, i
     client: io.client,
     resolveSrv: io.resolveSrv ?? resolveSrv,
   };
+  const keyFile = await readKeyFile(settings, log);
   const opened = await persist(() => openBackends(settings, world), limitMs, signal, log);
   for (const warning of settings.warnings) log.warn({}, warning);
-  return { settings, opened, log };
+  return { settings, opened, keyFile, log };
+}
+
+async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {
+  if (secretKeyFile === undefined) return undefined;
+  return SecretKeyFile.read(secretKeyFile, log).catch((error: unknown) => {
+    throw new SettingsError(messageOf(error));
+  });
 }
 
 /** Runs one session after another: a reload of the settings ends the current session and starts the next. */
@@ -225,7 +235,7 @@ function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8
 }
 
 function makeRenderer(
-  { settings, opened, log, children, accepted, stopping, publisher }: RunningSession,
+  { settings, opened, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
   io: ConfdIo,
   monitor: Monitor | undefined,
   show?: (dest: string, content: Uint8Array) => void,
@@ -237,6 +247,7 @@ function makeRenderer(
     noop: settings.noop || settings.stdout,
     syncOnly: settings.syncOnly,
     keepStageFile: settings.keepStageFile,
+    keyFile,
     timing: { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs },
     children,
     accepted,

@@ -104,6 +104,7 @@ const SECTIONS: Readonly<Record<string, readonly Option[]>> = {
     option('client-key', 'text', 'FILE', 'key of the client certificate', 'client_key'),
     option('client-ca-keys', 'text', 'FILE', 'trusted CA certificates', 'client_cakeys'),
     option('client-insecure', 'switch', '', 'do not verify the certificate of the server', 'client_insecure'),
+    option('secret-key-file', 'text', 'FILE', 'keys that open sealed values', 'secret_key_file'),
     option('basic-auth', 'switch', '', 'no effect: --username alone is enough', 'basic_auth'),
   ],
 };

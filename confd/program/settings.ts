@@ -57,6 +57,7 @@ export interface Settings {
   clientKey: string | undefined;
   clientCa: string | undefined;
   clientInsecure: boolean;
+  secretKeyFile: string | undefined;
   checkConfig: boolean;
   stdout: boolean;
   /** Keys that must exist, or have a key below them, before --onetime renders. */
@@ -311,6 +312,7 @@ export async function readSettings(
     clientKey: text('client-key') || undefined,
     clientCa: text('client-ca-keys') || undefined,
     clientInsecure: on('client-insecure'),
+    secretKeyFile: text('secret-key-file') || undefined,
     checkConfig: on('check-config'),
     stdout: on('stdout'),
     require: list('require').map(normalPath),

@@ -44,19 +44,19 @@ export async function runAction(
 ): Promise<CommandResult> {
   if (action.kind === 'command') return runCommand(action.command, timeoutMs);
   try {
-    return { ok: true, outcome: await perform(action, timeoutMs), output: '' };
+    return await perform(action, timeoutMs);
   } catch (error) {
     return { ok: false, outcome: messageOf(error), output: '' };
   }
 }
 
-function perform(action: Call, timeoutMs: number): Promise<string> {
+function perform(action: Call, timeoutMs: number): Promise<CommandResult> {
   if (action.kind === 'process') return signalProcess(action.pidFile, action.signal);
   if (action.kind === 'http') return post(new URL(action.url), {}, timeoutMs);
   return signalContainer(action.name, action.signal, timeoutMs);
 }
 
-async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: number): Promise<string> {
+async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: number): Promise<CommandResult> {
   const { docker, tls: certificates } = locateEngine(process.env);
   const engine = engineAddress(docker, certificates);
   const path = `/containers/${encodeURIComponent(name)}/kill?signal=${signal}`;
@@ -70,17 +70,17 @@ async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: 
   );
 }
 
-async function signalProcess(pidFile: string, signal: NodeJS.Signals): Promise<string> {
+async function signalProcess(pidFile: string, signal: NodeJS.Signals): Promise<CommandResult> {
   const text = (await readFile(pidFile, 'utf8')).trim().split('\n')[0]!;
   const pid = /^\d+$/.test(text) ? Number(text) : 0;
   // Process 0 would mean our own process group, and 1 is init.
   if (pid <= 1) throw new Error(`${pidFile} does not contain a process id`);
   process.kill(pid, signal);
-  return 'sent';
+  return { ok: true, outcome: 'sent', output: '' };
 }
 
-/** Sends an empty POST request. Returns the status if it is 2xx, and rejects otherwise. */
-function post(url: URL, options: RequestOptions, timeoutMs: number): Promise<string> {
+/** Sends an empty POST request. A status of 2xx is a success. */
+function post(url: URL, options: RequestOptions, timeoutMs: number): Promise<CommandResult> {
   const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
     const call = request(url, { method: 'POST', signal: AbortSignal.timeout(timeoutMs), ...options }, (response) => {
@@ -91,8 +91,7 @@ function post(url: URL, options: RequestOptions, timeoutMs: number): Promise<str
       response.on('error', reject);
       response.on('end', () => {
         const { statusCode = 0 } = response;
-        if (statusCode >= 200 && statusCode < 300) resolve(`status ${statusCode}`);
-        else reject(new Error(`status ${statusCode}${said.trim() === '' ? '' : `: ${said.trim()}`}`));
+        resolve({ ok: statusCode >= 200 && statusCode < 300, outcome: `status ${statusCode}`, output: said });
       });
     });
     call.on('error', (error) => {

@@ -5,6 +5,7 @@ import type { Logger } from '../../host/log.ts';
 import { onAbort, sleep } from '../../host/wait.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ReloadAction } from './reload-action.ts';
+import { type Secrecy, shownResult } from './shown-output.ts';
 
 /** What happens after a change. */
 export interface ReloadSteps {
@@ -25,10 +26,10 @@ export interface ReloadSteps {
 const PROBE_PAUSE_MS = 500;
 
 /** Repeats a probe until it succeeds. Returns the error of the last attempt if time runs out. */
-async function probe(command: Command, timeoutMs: number): Promise<Error | undefined> {
+async function probe(command: Command, timeoutMs: number, secrecy: Secrecy): Promise<Error | undefined> {
   const endMs = performance.now() + timeoutMs;
   for (;;) {
-    const result = await runCommand(command, Math.max(1, endMs - performance.now()));
+    const result = shownResult(await runCommand(command, Math.max(1, endMs - performance.now())), secrecy);
     if (result.ok) return undefined;
     if (performance.now() + PROBE_PAUSE_MS >= endMs) {
       return new Error(`the probe after the reload failed: ${failureText(commandText(command), result)}`);
@@ -46,17 +47,18 @@ export async function reload(
   act: (timeoutMs: number) => Promise<CommandResult>,
   steps: readonly ReloadSteps[],
   dests: readonly string[],
-  { log, hooks, stopping }: { log: Logger; hooks: RendererHooks; stopping?: AbortSignal | undefined },
+  settings: Secrecy & { log: Logger; hooks: RendererHooks; stopping?: AbortSignal | undefined },
 ): Promise<Error | undefined> {
+  const { log, hooks, stopping } = settings;
   const forget = onAbort(stopping, () =>
     log.info({ command: text }, 'waiting for the reload command; a second signal ends it'),
   );
   const result = await act(Math.max(...steps.map(({ timeoutMs }) => timeoutMs)));
-  let error = result.ok ? undefined : new Error(failureText(text, result));
+  let error = result.ok ? undefined : new Error(failureText(text, shownResult(result, settings)));
   const probes = new Map<string, ReloadSteps>();
   for (const step of steps) if (step.probeCommand !== undefined) probes.set(commandText(step.probeCommand), step);
   for (const { probeCommand, probeTimeoutMs } of probes.values()) {
-    if (error === undefined) error = await probe(probeCommand!, probeTimeoutMs);
+    if (error === undefined) error = await probe(probeCommand!, probeTimeoutMs, settings);
   }
   forget();
   const outcome = result.ok && error !== undefined ? error.message : result.outcome;

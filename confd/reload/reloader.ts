@@ -6,6 +6,7 @@ import type { Logger } from '../../host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { actionText, type ReloadAction, runAction } from './reload-action.ts';
+import type { Secrecy } from './shown-output.ts';
 import type { SupervisedChild } from './supervised-child.ts';
 import type { SupervisedChildren } from './supervised-children.ts';
 
@@ -33,7 +34,7 @@ export interface Reloadable {
   changeLive(): Promise<boolean>;
 }
 
-export interface ReloaderSettings {
+export interface ReloaderSettings extends Secrecy {
   noop: boolean;
   syncOnly: boolean;
   log: Logger;

@@ -13,6 +13,8 @@ const ERROR_LENGTH_MAX = 4_096;
 interface DescribedUnit extends KeyReader {
   readonly resource: TemplateResource;
   readonly history: TargetHistory;
+  /** Whether a path that it has read may have been made of a secret. */
+  readonly hasSecretReads: boolean;
 }
 
 /** One template with its targets, as template-targets.ts has it. */
@@ -49,7 +51,7 @@ export function describeTemplate(
   const output = told((history) => history.output);
   const onDisk = worst(histories.map((history) => history.onDisk));
   const current = onDisk === 'differs' ? told((history) => history.current) : undefined;
-  const reads = units.flatMap((unit) => readBy.get(unit) ?? []);
+  const reads = units.some((unit) => unit.hasSecretReads) ? [] : units.flatMap((unit) => readBy.get(unit) ?? []);
   return {
     resource: `${relative(folder, file)}${index === 0 ? '' : `#${index + 1}`}`,
     template: src,

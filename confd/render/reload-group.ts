@@ -217,6 +217,8 @@ export class ReloadGroup {
 
   /** Renders the members at one revision. Returns those that were rendered. */
   async #render(members: readonly ResourceSet[]): Promise<ResourceSet[]> {
+    // A value may arrive right after its key, and a release that is refused for the lack of it is not tried again.
+    if (this.#settings.keyFile !== undefined) await this.#settings.keyFile.refresh();
     const loaded = await Promise.all(members.map((member) => member.load()));
     const ready = members.filter((_member, index) => loaded[index]);
     const scopes = ready.flatMap((member) => member.scopes);

@@ -15,7 +15,7 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { FailureState } from './failure-state.ts';
 import { TemplateRun } from './template-run.ts';
 import type { KeyReader, UnitDuties, UnitSettings, UnitStatus } from './unit-types.ts';
-import { NO_FILE, type Output, WantedOutput } from './wanted-output.ts';
+import { NO_FILE, type Output, versionOf, WantedOutput } from './wanted-output.ts';
 
 /** An output that is staged and checked, or already written. */
 export interface Step {
@@ -95,6 +95,10 @@ export class RenderUnit implements KeyReader {
     return this.state.isDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenBy);
   }
 
+  get hasSecretReads(): boolean {
+    return this.wanted.run.hasSecretReads;
+  }
+
   status(): UnitStatus {
     const { file, dest } = this.resource;
     const error = this.#failures.failure ?? this.wanted.run.setback;
@@ -147,7 +151,7 @@ export class RenderUnit implements KeyReader {
     this.#revision = output.revision;
     const { show } = this.#settings;
     if (show !== undefined) {
-      if (output.content !== undefined) show(this.resource.dest, output.content);
+      if (output.content !== undefined) show(this.resource.dest, output.sealed ?? output.content);
       this.#finish(output);
       this.#failures.clear();
       return undefined;
@@ -160,7 +164,7 @@ export class RenderUnit implements KeyReader {
       this.#failures.clear();
       return undefined;
     }
-    const file = await this.file.stage(output.content, output.outside, isRisky, signal);
+    const file = await this.file.stage(output, isRisky, signal);
     if (!file.current.inSync) this.state.step('stage');
     return { output, file, isWritten: false };
   }
@@ -242,9 +246,11 @@ export class RenderUnit implements KeyReader {
   }
 
   /** Called when it is certain which output is used, because a render may be followed by one with an earlier template. */
-  #tellHistory({ version, content, revision }: Output): void {
-    if (version !== this.#toldVersion) this.history.rendered(content, revision);
-    this.#toldVersion = version;
+  #tellHistory({ version, content, sealed, revision }: Output): void {
+    // A value that is sealed with a new key changes what is shown, but not the file.
+    const told = sealed === undefined ? version : version + versionOf(sealed);
+    if (told !== this.#toldVersion) this.history.rendered(sealed ?? content, revision);
+    this.#toldVersion = told;
   }
 
   #tell({ content, revision, keys, changedAtMs }: Output): void {

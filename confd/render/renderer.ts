@@ -15,6 +15,7 @@ import type { KeyOrigin, KeySource } from '../keys/key-source.ts';
 import type { Change } from '../keys/key-tree.ts';
 import { Mirror, RETRY_MAX_MS, RETRY_MIN_MS } from '../keys/mirror.ts';
 import type { PrefixMode } from '../keys/scope.ts';
+import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { fillAction } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import {
@@ -54,6 +55,8 @@ export interface RendererOptions {
   noop?: boolean;
   syncOnly?: boolean;
   keepStageFile?: boolean;
+  /** Opens sealed values. Without it, templates get them as they are. */
+  keyFile?: SecretKeyFile | undefined;
   timing?: Partial<Timing>;
   hooks?: RendererHooks;
   /** Called when `run` has rendered every resource once or failed to. */
@@ -166,6 +169,9 @@ export class Renderer {
       },
       this.#log,
     );
+    const leaveKeyFile = this.#options.keyFile?.follow(() => {
+      for (const group of this.#groups.values()) group.runNow();
+    });
     try {
       let listed = await cycle(false);
       void this.#firstRenders(signal);
@@ -177,6 +183,7 @@ export class Renderer {
       }
     } finally {
       stopCollecting();
+      leaveKeyFile?.();
       clearTimeout(timer);
       await folders.close();
       await cycles;
@@ -241,7 +248,7 @@ export class Renderer {
 
   /** Why the files may be out of date although they are in sync; undefined if they are not. */
   get trouble(): string | undefined {
-    return this.#mirror?.trouble;
+    return this.#mirror?.trouble ?? this.#options.keyFile?.trouble;
   }
 
   #begin(watch: boolean): KeySource {
@@ -389,6 +396,8 @@ export class Renderer {
       noop,
       syncOnly,
       keepStageFile,
+      keyFile: this.#options.keyFile,
+      hasSecrets: this.#options.keyFile !== undefined,
       keepOutput: this.#options.publisher?.withOutput ?? false,
       hooks,
       print,

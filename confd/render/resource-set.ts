@@ -12,6 +12,7 @@ import { changeServers } from '../reload/haproxy-socket.ts';
 import { Refusals } from '../reload/refusals.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { Reloadable } from '../reload/reloader.ts';
+import { shownOutput, shownResult } from '../reload/shown-output.ts';
 import { type Resource, readableScopes } from '../resources/template-resource.ts';
 import { CheckError } from '../targets/file-check.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
@@ -198,7 +199,7 @@ export class ResourceSet implements Reloadable {
     const { checkCommand, checkTimeoutMs } = this.resource;
     if (checkCommand === undefined || this.#settings.noop || this.#settings.syncOnly) return undefined;
     if (steps.every(({ file }) => file.current.inSync && !file.unproven)) return undefined;
-    const result = await runCommand(checkCommand, checkTimeoutMs, this.#retired.signal);
+    const result = shownResult(await runCommand(checkCommand, checkTimeoutMs, this.#retired.signal), this.#settings);
     for (const unit of this.#units) unit.history.checked();
     const text = commandText(checkCommand);
     this.#settings.log.debug({ command: text, ...result }, 'check');
@@ -220,7 +221,8 @@ export class ResourceSet implements Reloadable {
       this.#settings.hooks.onLiveChange?.(dest);
       return true;
     } catch (error) {
-      this.#settings.log.warn({ dest, error: messageOf(error) }, 'cannot change the running HAProxy; reloading it');
+      const reason = shownOutput(messageOf(error), this.#settings);
+      this.#settings.log.warn({ dest, error: reason }, 'cannot change the running HAProxy; reloading it');
       return false;
     }
   }

@@ -6,12 +6,13 @@
 import { messageOf } from '../../host/log.ts';
 import type { FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { Reader, type Reads } from '../keys/reader.ts';
-import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import type { Reads } from '../keys/reader.ts';
+import type { TemplateResource } from '../resources/template-resource.ts';
+import type { FileContent } from '../targets/target-file.ts';
 import { NameCache } from '../templates/name-lookups.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { FailureState } from './failure-state.ts';
-import { outsideKeys } from './outside-keys.ts';
+import { OpeningRender } from './opening-render.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 /** Returns the error of a broken template whose last accepted version goes on. */
@@ -19,11 +20,8 @@ export function earlierStays(error: unknown): Error {
   return new Error(`${messageOf(error)}; the last version that worked stays in use`);
 }
 
-export interface Rendered {
-  readonly content: Buffer;
+export interface Rendered extends FileContent {
   readonly template: CompiledTemplate;
-  /** See {@link TemplateRun.outside}. */
-  readonly outside: string | undefined;
 }
 
 export class TemplateRun {
@@ -41,7 +39,7 @@ export class TemplateRun {
   #newest: CompiledTemplate | undefined;
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
   #broken: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
-  #reader: Reader | undefined;
+  #last: OpeningRender | undefined;
 
   /** `item`: with `for_each`, the key of this file as the template sees it. */
   constructor(
@@ -99,12 +97,22 @@ export class TemplateRun {
 
   /** Everything that the last render has read, even if it failed. */
   get reads(): Reads | undefined {
-    return this.#reader?.reads;
+    return this.#last?.reads;
   }
 
   /** What the last render has read in vain, because the resource does not request these keys. */
   get outside(): string | undefined {
-    return this.#reader && outsideKeys(this.#resource, this.#reader);
+    return this.#last?.outside;
+  }
+
+  /** Whether {@link reads} must not be shown. */
+  get hasSecretReads(): boolean {
+    return this.#last?.hasSecretReads ?? false;
+  }
+
+  /** A key with a sealed value that the last render has read. */
+  get sealedKey(): string | undefined {
+    return this.#last?.sealedKey;
   }
 
   /**
@@ -126,7 +134,7 @@ export class TemplateRun {
    */
   render(template: CompiledTemplate | Error, tree: KeyTree): Rendered | undefined {
     this.#broken = undefined;
-    this.#reader = this.#newReader(tree);
+    this.#last = this.#newRender(tree);
     if (template instanceof Error) {
       this.#broken = { template: undefined, error: template };
       return undefined;
@@ -136,7 +144,7 @@ export class TemplateRun {
       this.#now = new Date();
     }
     try {
-      const rendered = this.#run(template, this.#reader);
+      const rendered = this.#run(template, this.#last);
       // Only the next check or reload can tell whether the output is accepted now.
       if (rendered !== undefined && this.setback?.stage === 'render') this.#setback.clear();
       return rendered;
@@ -150,7 +158,7 @@ export class TemplateRun {
   tryAccepted(tree: KeyTree): Rendered | undefined {
     if (this.#accepted === undefined || this.#accepted === this.#newest) return undefined;
     try {
-      return this.#run(this.#accepted, this.#reader ?? this.#newReader(tree));
+      return this.#run(this.#accepted, this.#last ?? this.#newRender(tree));
     } catch {
       return undefined;
     }
@@ -162,8 +170,8 @@ export class TemplateRun {
    */
   renderAccepted(tree: KeyTree): Rendered | undefined {
     // The reads of both versions count: a new key may mend the newest one.
-    this.#reader ??= this.#newReader(tree);
-    const rendered = this.#run(this.#accepted!, this.#reader);
+    this.#last ??= this.#newRender(tree);
+    const rendered = this.#run(this.#accepted!, this.#last);
     if (this.#broken?.template === undefined) this.#setback.clear();
     else this.setBack('render', this.#broken.error);
     return rendered;
@@ -174,16 +182,15 @@ export class TemplateRun {
     this.#setback.clear();
   }
 
-  #newReader(tree: KeyTree): Reader {
-    return new Reader(tree, this.#resource.prefix, readableScopes(this.#resource));
+  #newRender(tree: KeyTree): OpeningRender {
+    return new OpeningRender(this.#resource, tree, this.#settings.keyFile?.keys, this.#item);
   }
 
-  #run(template: CompiledTemplate, reader: Reader): Rendered | undefined {
+  #run(template: CompiledTemplate, render: OpeningRender): Rendered | undefined {
     this.#settings.hooks.onRun?.(this.#resource.dest);
-    const item = this.#item === undefined ? undefined : { key: this.#item, value: reader.value(this.#item) ?? '' };
     try {
-      const content = template.render(reader, { names: this.#names, now: this.#now, item });
-      return this.lacksNames ? undefined : { content, template, outside: this.outside };
+      const content = render.run(template, this.#names, this.#now);
+      return this.lacksNames ? undefined : { ...content, template };
     } catch (error) {
       const { outside } = this;
       throw outside === undefined ? error : new Error(`${messageOf(error)}; ${outside}`, { cause: error });

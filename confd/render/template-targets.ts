@@ -38,6 +38,7 @@ export class TemplateTargets implements KeyReader {
   #listed: ReadonlySet<string> | undefined;
   #expanded = false;
   #toldEmpty = false;
+  #toldSealed = false;
   #toldOutside: CompiledTemplate | Error | undefined;
 
   constructor(
@@ -169,6 +170,7 @@ export class TemplateTargets implements KeyReader {
       wanted.render(template, tree, revision);
       if (wanted.run.reads !== undefined) index.set(unit, wanted.run.reads);
       this.#tellOutside(wanted.run.outside);
+      this.#tellSealed(wanted.run.sealedKey);
     }
   }
 
@@ -186,6 +188,13 @@ export class TemplateTargets implements KeyReader {
     if (outside === undefined || this.#toldOutside === this.#template) return;
     this.#toldOutside = this.#template;
     this.#settings.log.warn({ file: this.resource.file }, outside);
+  }
+
+  /** Warns once that the target gets a sealed text, which is right only if its service has the key. */
+  #tellSealed(key: string | undefined): void {
+    if (key === undefined || this.#toldSealed || this.#settings.keyFile !== undefined) return;
+    this.#toldSealed = true;
+    this.#settings.log.warn({ file: this.resource.file }, `${key} stays sealed; to open it, give --secret-key-file`);
   }
 
   /** Warns when none of the requested keys exist, which is often a wrong prefix. `min_keys` has its own message. */

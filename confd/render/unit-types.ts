@@ -2,6 +2,7 @@
 
 import type { RendererHooks } from '../events.ts';
 import type { DependencyIndex } from '../keys/dependency-index.ts';
+import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import type { FileDuties, FileSettings } from '../targets/target-file.ts';
 import type { Failure } from './failure-state.ts';
 
@@ -15,8 +16,7 @@ export interface KeyReader {
 export type KeyIndex = DependencyIndex<KeyReader>;
 
 export interface UnitSettings extends FileSettings {
-  /** Keeps the beginning of each output in memory, for `--publish output`. */
-  keepOutput: boolean;
+  keyFile: SecretKeyFile | undefined;
   hooks: RendererHooks;
   /** Receives the content of each target instead of the disk: nothing is compared, written or run. */
   show?: (dest: string, content: Buffer) => void;

@@ -22,7 +22,7 @@ export interface Output extends Partial<Rendered>, KeyChanges {
 
 export const NO_FILE = 'no file';
 
-function versionOf(content: Buffer | undefined): string {
+export function versionOf(content: Buffer | undefined): string {
   return content === undefined ? NO_FILE : createHash('sha256').update(content).digest('base64');
 }
 

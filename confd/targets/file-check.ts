@@ -7,6 +7,7 @@ import { parseYaml } from '../../formats/yaml.ts';
 import { commandText, failureText, runCommand } from '../../host/command.ts';
 import type { Logger } from '../../host/log.ts';
 import { fillCommand } from '../reload/placeholders.ts';
+import { type Secrecy, shownResult } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 
 export class CheckError extends Error {}
@@ -18,13 +19,16 @@ const PARSERS: Readonly<Record<Format, (text: string) => unknown>> = {
 };
 
 /** Throws a CheckError if the content is invalid in the format that the resource names. */
-export function checkFormat({ outputFormat }: TemplateResource, content: Buffer): void {
+export function checkFormat({ outputFormat }: TemplateResource, content: Buffer, hasSecret: boolean): void {
   if (outputFormat === undefined) return;
   try {
     PARSERS[outputFormat](content.toString());
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
-    throw new CheckError(`the output is not valid ${outputFormat.toUpperCase()}: ${error.message}`);
+    const reason = hasSecret
+      ? `line ${error.line}; the reason is hidden, because it may quote a secret`
+      : error.message;
+    throw new CheckError(`the output is not valid ${outputFormat.toUpperCase()}: ${reason}`);
   }
 }
 
@@ -32,12 +36,12 @@ export function checkFormat({ outputFormat }: TemplateResource, content: Buffer)
 export async function checkFile(
   { checkCommand, checkTimeoutMs, dest }: TemplateResource,
   staged: string,
-  log: Logger,
+  settings: Secrecy & { readonly log: Logger },
   signal: AbortSignal,
 ): Promise<void> {
   if (checkCommand === undefined) return;
   const command = fillCommand(checkCommand, { src: staged, dest });
-  const result = await runCommand(command, checkTimeoutMs, signal);
-  log.debug({ command: commandText(command), ...result }, 'check');
+  const result = shownResult(await runCommand(command, checkTimeoutMs, signal), settings);
+  settings.log.debug({ command: commandText(command), ...result }, 'check');
   if (!result.ok) throw new CheckError(failureText(commandText(checkCommand), result));
 }

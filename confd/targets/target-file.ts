@@ -5,9 +5,11 @@
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, messageOf } from '../../host/log.ts';
+import type { Secrecy } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { checkFile, checkFormat } from './file-check.ts';
 import { guardContent, guardSize } from './guards.ts';
+import { maskedFile } from './masked-file.ts';
 import { dropPrevious, hasPrevious, keepBackup, keepPrevious, readPrevious, restorePrevious } from './previous.ts';
 import {
   clearPending,
@@ -26,10 +28,27 @@ import {
 } from './target.ts';
 import type { TargetHistory } from './target-history.ts';
 
-export interface FileSettings {
+const OWNER_ONLY = 0o600;
+/** Permissions of users who are neither the owner nor in the group. */
+const OTHERS = 0o007;
+
+/** The output of a template. */
+export interface FileContent {
+  readonly content: Buffer;
+  /** Set if `content` may have secrets: the output with the sealed texts, which is shown in its place. */
+  readonly sealed: Buffer | undefined;
+  /** Whether the template has read a sealed value, opened or not. */
+  readonly readsSealed: boolean;
+  /** See outside-keys.ts. */
+  readonly outside: string | undefined;
+}
+
+export interface FileSettings extends Secrecy {
   noop: boolean;
   syncOnly: boolean;
   keepStageFile: boolean;
+  /** Keeps the beginning of each output in memory, for `--publish output`. */
+  keepOutput: boolean;
   log: Logger;
   /** Prints the diff of --noop. */
   print(text: string): void;
@@ -47,6 +66,8 @@ export interface FileDuties {
 export interface StagedFile {
   /** If undefined, the target must be removed. */
   readonly content: Buffer | undefined;
+  /** The current file and the new one, as people may see them. */
+  readonly shown: { readonly before: Buffer | undefined; readonly after: Buffer | undefined };
   readonly place: TargetPlace;
   readonly current: TargetState;
   /** Undefined if there is nothing to write. */
@@ -75,14 +96,10 @@ export class TargetFile {
 
   /**
    * Compares the target with the content, and stages and checks it if they differ. Throws a CheckError or GuardError if
-   * it must not be used. `outside`: see outside-keys.ts. With `isRisky`, the previous version is kept in any case.
+   * it must not be used. With `isRisky`, the previous version is kept in any case.
    */
-  async stage(
-    content: Buffer | undefined,
-    outside: string | undefined,
-    isRisky: boolean,
-    signal: AbortSignal,
-  ): Promise<StagedFile> {
+  async stage(wanted: Partial<FileContent>, isRisky: boolean, signal: AbortSignal): Promise<StagedFile> {
+    const { content, sealed, outside } = wanted;
     const { mode, uid, gid } = this.#resource;
     const { noop, syncOnly, keepStageFile, log } = this.#settings;
     const place = { dest: await realTarget(this.#resource.dest), mode, uid, gid };
@@ -92,7 +109,8 @@ export class TargetFile {
       this.#cleaned = true;
     }
     const current = await inspectTarget(place, content);
-    this.#history.compared(current);
+    const shown = { before: this.#shownContent(current, wanted), after: sealed ?? content };
+    this.#history.compared({ ...current, content: shown.before });
     const keepsPrevious = this.#duties.restores || (isRisky && this.#duties.reloads);
     let unproven = await hasPrevious(place.dest);
     if (unproven && this.#duties.reloads && !current.reloadPending) {
@@ -100,22 +118,23 @@ export class TargetFile {
       await dropPrevious(place.dest);
       unproven = false;
     }
-    const file = { content, place, current, keepsPrevious, unproven, path: undefined };
+    const file = { content, shown, place, current, keepsPrevious, unproven, path: undefined };
     if (!current.inSync) {
       guardSize(this.#resource, current.content, content);
       guardContent(current.content, content, outside);
-      if (content !== undefined) checkFormat(this.#resource, content);
+      if (content !== undefined) checkFormat(this.#resource, content, sealed !== undefined);
     }
     if (current.inSync || content === undefined || (noop && !keepStageFile)) return file;
     if (this.#resource.createFolders) await createFolder(place.dest);
-    const path = await stageFile(place, current, content);
+    const staged = sealed === undefined ? place : { ...place, mode: mode ?? this.#modeForSecrets(current) };
+    const path = await stageFile(staged, current, noop ? (sealed ?? content) : content);
     if (noop) {
       log.info({ staged: path }, 'keeping the staged file');
       return { ...file, path };
     }
     try {
       if (!syncOnly && this.#resource.checkCommand !== undefined) {
-        await checkFile(this.#resource, path, log, signal).finally(() => this.#history.checked());
+        await checkFile(this.#resource, path, this.#settings, signal).finally(() => this.#history.checked());
       }
       signal.throwIfAborted();
     } catch (error) {
@@ -129,7 +148,9 @@ export class TargetFile {
   async write({ content, place: { dest }, current, path, keepsPrevious }: StagedFile): Promise<void> {
     if (current.inSync || this.#settings.noop) return;
     const { reloads } = this.#duties;
-    await keepBackup(dest, current, this.#resource.backups);
+    // A backup must not stay readable when the mode of its target is tightened.
+    const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
+    await keepBackup(dest, backup, this.#resource.backups);
     if (keepsPrevious) await keepPrevious(dest, current);
     if (reloads) await markPending(dest);
     if (keepsPrevious || reloads) await syncFolder(dirname(dest));
@@ -139,10 +160,10 @@ export class TargetFile {
   }
 
   /** Called when the written version has passed all checks. Returns whether the service has to load it. */
-  async settle({ content, place: { dest }, current, keepsPrevious, unproven }: StagedFile): Promise<boolean> {
+  async settle({ shown, place: { dest }, current, keepsPrevious, unproven }: StagedFile): Promise<boolean> {
     if (this.#settings.noop && !current.inSync) {
       const { previewOf } = await import('./diff.ts');
-      this.#settings.print(previewOf(dest, current.content, content));
+      this.#settings.print(previewOf(dest, shown.before, shown.after));
     }
     // The marker file shows that a reload is due, even from before a restart.
     if (this.#duties.reloads && (!current.inSync || current.reloadPending)) return true;
@@ -177,6 +198,24 @@ export class TargetFile {
   async versions(): Promise<{ before: string | undefined; after: string | undefined }> {
     const [before, after] = await Promise.all([readPrevious(this.#dest), readFile(this.#dest)]);
     return { before: before?.toString('latin1'), after: after.toString('latin1') };
+  }
+
+  /** A renderer without the key file masks, too: another one may have opened the same values into this file. */
+  #shownContent({ content, inSync }: TargetState, wanted: Partial<FileContent>): Buffer | undefined {
+    const { hasSecrets, noop, keepOutput } = this.#settings;
+    if (content === undefined || !(hasSecrets || wanted.readsSealed)) return content;
+    const isShown = !inSync && (noop || keepOutput);
+    return isShown ? maskedFile(content, wanted.content, wanted.sealed ?? wanted.content) : Buffer.alloc(0);
+  }
+
+  /** The mode of a file with secrets whose resource names none. */
+  #modeForSecrets({ mode }: TargetState): number {
+    if (mode === undefined) return OWNER_ONLY;
+    if ((mode & OTHERS) !== 0) {
+      const text = 'the file has a secret, so other users lose their access; set owner, group or mode in the resource';
+      this.#settings.log.warn({ dest: this.#dest }, text);
+    }
+    return mode & ~OTHERS;
   }
 
   async #dropStaged(path: string): Promise<void> {

@@ -31,6 +31,13 @@ import { utilityHelpers } from './utility-helpers.ts';
  */
 export class TemplateError extends Error {
   override name = 'TemplateError';
+  /** Where a render failed. Unlike the message, it has no path or pattern that the template has made of a value. */
+  readonly place: string | undefined;
+
+  constructor(message: string, options?: ErrorOptions & { place: string | undefined }) {
+    super(message, options);
+    this.place = options?.place;
+  }
 }
 
 interface Render extends RenderMoment {
@@ -324,7 +331,12 @@ export class Template {
         error instanceof BadPatternError ||
         error instanceof Handlebars.Exception;
       const text = known ? messageOf(error) : `template failed: ${messageOf(error)}`;
-      throw new TemplateError(`${this.#name}: ${text.replaceAll(PRINTED_OBJECT, 'an object')}`, { cause: error });
+      const helper = Object.keys(environment.helpers).find((name) => text.startsWith(`${name}:`));
+      const place = helper === undefined ? this.#name : `${this.#name}: ${helper}`;
+      throw new TemplateError(`${this.#name}: ${text.replaceAll(PRINTED_OBJECT, 'an object')}`, {
+        cause: error,
+        place,
+      });
     } finally {
       active = undefined;
     }

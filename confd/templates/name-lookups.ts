@@ -70,6 +70,15 @@ export class NameCache implements NameLookups {
     return this.#answer(`service ${name}`, () => this.#resolver.services(name)) as readonly ServiceRecord[];
   }
 
+  /** The present results, for a render that must not cause lookups. */
+  get known(): NameLookups {
+    const answer = (id: string) => this.#entries.get(id)?.answer ?? [];
+    return {
+      addresses: (name) => answer(`address ${name}`) as readonly string[],
+      services: (name) => answer(`service ${name}`) as readonly ServiceRecord[],
+    };
+  }
+
   /** Looks up the names without a result, or all names that are still used. Never rejects. */
   async resolve(which: 'all' | 'unresolved'): Promise<void> {
     const asked: Promise<void>[] = [];

@@ -47,7 +47,7 @@ function withHint<T>(engine: Engine, run: () => T): T {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
     const other = engine === 'go' ? 'handlebars' : 'go';
     const hint = `(read as ${LANGUAGE[engine]}; if it is ${LANGUAGE[other]}, write engine = "${other}" in the resource)`;
-    throw new TemplateError(`${error.message} ${hint}`, { cause: error });
+    throw new TemplateError(`${error.message} ${hint}`, { cause: error, place: error.place });
   }
 }
 

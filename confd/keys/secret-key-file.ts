@@ -1,0 +1,72 @@
+/** The keys of `--secret-key-file`. If the file becomes unusable, the keys that it had stay in use. */
+import { KEY_FILE_POLL_MS, readSecretKeys, stampOf } from '../../client/sealed/key-file.ts';
+import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { type Logger, messageOf } from '../../host/log.ts';
+
+export class SecretKeyFile {
+  readonly #file: string;
+  readonly #log: Logger;
+  #stamp: string;
+  #keys: SecretKeys;
+  #trouble: string | undefined;
+  #refreshing: Promise<void> | undefined;
+  #onChange: (() => void) | undefined;
+
+  private constructor(file: string, stamp: string, keys: SecretKeys, log: Logger) {
+    this.#file = file;
+    this.#stamp = stamp;
+    this.#keys = keys;
+    this.#log = log;
+  }
+
+  /** Rejects if the file cannot be used. */
+  static async read(file: string, log: Logger): Promise<SecretKeyFile> {
+    const stamp = await stampOf(file);
+    return new SecretKeyFile(file, stamp, await readSecretKeys(file), log);
+  }
+
+  get keys(): SecretKeys {
+    return this.#keys;
+  }
+
+  /** Why the keys are not those of the present file. */
+  get trouble(): string | undefined {
+    return this.#trouble;
+  }
+
+  /** Calls `onChange` after each change of the keys, until the returned function is called. */
+  follow(onChange: () => void): () => void {
+    this.#onChange = onChange;
+    const timer = setInterval(() => void this.refresh(), KEY_FILE_POLL_MS);
+    return () => {
+      clearInterval(timer);
+      this.#onChange = undefined;
+    };
+  }
+
+  /** Reads the file again if it has changed. Never rejects. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#readAgain().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
+  }
+
+  async #readAgain(): Promise<void> {
+    const file = this.#file;
+    const stamp = await stampOf(file);
+    if (stamp === this.#stamp && this.#trouble === undefined) return;
+    this.#stamp = stamp;
+    try {
+      this.#keys = await readSecretKeys(file);
+    } catch (error) {
+      const trouble = `${messageOf(error)}; the previous keys stay in use`;
+      if (trouble !== this.#trouble) this.#log.error({ file }, trouble);
+      this.#trouble = trouble;
+      return;
+    }
+    this.#trouble = undefined;
+    this.#log.info({ file, keys: this.#keys.names }, 'key file read again');
+    this.#onChange?.();
+  }
+}

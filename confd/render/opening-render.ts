@@ -1,0 +1,114 @@
+/**
+ * Runs templates on one state of the keys, and opens the sealed values that they read.
+ *
+ * A template can turn a secret into anything, so no search would find it in an output or an error. A template that has
+ * read a secret therefore runs a second time, on the sealed texts. People get to see only what that run gives as well.
+ */
+import { isSealed, type SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { messageOf } from '../../host/log.ts';
+import type { KeyTree } from '../keys/key-tree.ts';
+import { Reader, type Reads } from '../keys/reader.ts';
+import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import type { FileContent } from '../targets/target-file.ts';
+import { TemplateError } from '../templates/handlebars.ts';
+import type { NameCache } from '../templates/name-lookups.ts';
+import type { CompiledTemplate, RenderMoment } from '../templates/template-engine.ts';
+import { outsideKeys } from './outside-keys.ts';
+
+const NOT_SHOWN = Buffer.from('(hidden: the template works only with its secrets opened)\n');
+const SECRET_OUTSIDE =
+  'the template reads a path that keys does not include; it is hidden, because it may have a secret';
+
+export class OpeningRender {
+  readonly #resource: TemplateResource;
+  readonly #tree: KeyTree;
+  readonly #keys: SecretKeys | undefined;
+  readonly #item: string | undefined;
+  readonly #reader: Reader;
+  /** For the second run. Undefined until a secret has been opened. */
+  #sealedReader: Reader | undefined;
+  #sealedKey: string | undefined;
+  /** Why the present run could not open a value. */
+  #refusal: Error | undefined;
+
+  /** `item`: with `for_each`, the key of this file as the template sees it. */
+  constructor(resource: TemplateResource, tree: KeyTree, keys: SecretKeys | undefined, item: string | undefined) {
+    this.#resource = resource;
+    this.#tree = tree;
+    this.#keys = keys;
+    this.#item = item;
+    this.#reader = new Reader(tree, resource.prefix, readableScopes(resource), (key, value) => this.#open(key, value));
+  }
+
+  /** Everything that the runs have read, even if they failed. */
+  get reads(): Reads {
+    return this.#reader.reads;
+  }
+
+  /** Whether a path in {@link reads} may have been made of a secret. */
+  get hasSecretReads(): boolean {
+    const sealed = this.#sealedReader?.reads;
+    if (sealed === undefined) return false;
+    return (['keys', 'names', 'globs'] as const).some((kind) =>
+      [...this.reads[kind].keys()].some((path) => !sealed[kind].has(path)),
+    );
+  }
+
+  /** The first key with a sealed value that was read. */
+  get sealedKey(): string | undefined {
+    return this.#sealedKey;
+  }
+
+  /** What the runs have read in vain, because the resource does not request these keys. */
+  get outside(): string | undefined {
+    const outside = outsideKeys(this.#resource, this.#reader);
+    if (outside === undefined || this.#sealedReader === undefined) return outside;
+    return outside === outsideKeys(this.#resource, this.#sealedReader) ? outside : SECRET_OUTSIDE;
+  }
+
+  /** Throws if the template fails, or reads a value that cannot be opened. */
+  run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
+    this.#refusal = undefined;
+    const content = this.#attempt(template, this.#reader, { names, now });
+    const sealed = this.#sealedReader && this.#attempt(template, this.#sealedReader, { names: names.known, now });
+    if (content instanceof Error) throw this.#shownError(content, sealed);
+    return {
+      content,
+      sealed: sealed instanceof Error ? NOT_SHOWN : sealed,
+      readsSealed: this.#sealedKey !== undefined,
+      outside: this.outside,
+    };
+  }
+
+  #attempt(template: CompiledTemplate, reader: Reader, moment: RenderMoment): Buffer | Error {
+    const key = this.#item;
+    try {
+      const item = key === undefined ? undefined : { key, value: reader.value(key) ?? '' };
+      return template.render(reader, { ...moment, item });
+    } catch (error) {
+      return error instanceof Error ? error : new Error(String(error));
+    }
+  }
+
+  #shownError(error: Error, sealed: Buffer | Error | undefined): Error {
+    if (this.#refusal !== undefined) return this.#refusal;
+    if (sealed === undefined) return error;
+    if (sealed instanceof Error && sealed.message === error.message) return sealed;
+    const place = (error instanceof TemplateError ? error.place : undefined) ?? this.#resource.src;
+    return new Error(`${place}: the reason is hidden, because it may quote a secret`);
+  }
+
+  #open(key: string, value: string): string {
+    if (!isSealed(value)) return value;
+    this.#sealedKey ??= key;
+    try {
+      const onOpened = () => {
+        this.#sealedReader ??= new Reader(this.#tree, this.#resource.prefix, readableScopes(this.#resource));
+      };
+      return this.#keys?.open(value, onOpened) ?? value;
+    } catch (error) {
+      this.#refusal = new Error(`${key}: ${messageOf(error)}`);
+      throw this.#refusal;
+    }
+  }
+}
