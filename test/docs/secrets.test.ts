@@ -1,0 +1,24 @@
+import { it } from 'vitest';
+import { startRoster } from '../support/roster.ts';
+import { followPage } from './pages.ts';
+
+it('the page on secrets shows the actual output of its commands', async () => {
+  const store = await startRoster();
+  try {
+    await followPage('docs/secrets.md', {
+      endpoint: store.endpoint,
+      steps: {
+        'sed -i': {
+          after: `cut -d ' ' -f 1 team.key
+rm web.conf
+echo 'secret_key_file = "team.key"' > confd.toml
+roster confd --onetime --confdir .
+cat web.conf`,
+          prints: 'k2\npassword=s3cret\n',
+        },
+      },
+    });
+  } finally {
+    await store.stop();
+  }
+});
