@@ -19,7 +19,8 @@ export interface SlowLine {
   close(): Promise<void>;
 }
 
-export async function slowLine(target: string): Promise<SlowLine> {
+/** `onData` sees all that is sent, in both directions. */
+export async function slowLine(target: string, onData?: (chunk: Buffer, from: net.Socket) => void): Promise<SlowLine> {
   const [host, port] = target.split(':');
   const pairs = new Set<{ client: net.Socket; server: net.Socket }>();
   const listener = net.createServer({ allowHalfOpen: true }, (client) => {
@@ -30,7 +31,10 @@ export async function slowLine(target: string): Promise<SlowLine> {
     const server = net.connect({ host, port: Number(port), allowHalfOpen: true });
     const pair = { client, server };
     pairs.add(pair);
-    for (const socket of [client, server]) socket.on('error', () => {});
+    for (const socket of [client, server]) {
+      socket.on('error', () => {});
+      socket.on('data', (chunk: Buffer) => onData?.(chunk, socket));
+    }
     let hasLost = false;
     const isSilent = () => {
       hasLost ||= line.silent;
@@ -95,7 +99,7 @@ export interface SlowLines extends Omit<SlowLine, 'endpoint'> {
 }
 
 export async function slowLines(targets: readonly string[]): Promise<SlowLines> {
-  const lines = await Promise.all(targets.map(slowLine));
+  const lines = await Promise.all(targets.map((target) => slowLine(target)));
   const set = <Name extends 'answerDelayMs' | 'silent' | 'refuses'>(name: Name, value: SlowLine[Name]) => {
     for (const line of lines) line[name] = value;
   };
