@@ -53,8 +53,13 @@ describe('/config', () => {
     expect((await get('web-prod.json')).json).toEqual(PROD);
     expect((await get('web-prod,dev.json')).json).toMatchObject({ port: '99', shared: 'prod' });
     expect((await get('unknown-default.json')).json).toEqual({ shared: 'on', port: '1', multi: 'a\nb' });
-    expect((await get('teams%2Fa/web-default.json')).json).toEqual({ port: '7' });
-    expect((await get('teams(_)a/web-default.json')).json).toEqual({ port: '7' });
+  });
+
+  it('puts the values of a label over the others, and those of a profile over both', async () => {
+    expect((await get('teams%2Fa/web-default.json')).json).toMatchObject({ port: '7', shared: 'on' });
+    expect((await get('teams(_)a/web-default.json')).json).toMatchObject({ port: '7', shared: 'on' });
+    expect((await get('teams(_)a/web-prod.json')).json).toEqual(PROD);
+    expect((await get('main/web-prod.json')).json).toEqual(PROD);
   });
 
   it('writes YAML and properties that parsers read as the same texts', async () => {
@@ -119,7 +124,11 @@ describe('/config', () => {
     });
     expect((await get('web/default/teams(_)a')).json).toMatchObject({
       label: 'teams/a',
-      propertySources: [{ name: '/config/teams/a/web/', source: { port: '7' } }],
+      propertySources: [
+        { name: '/config/teams/a/web/', source: { port: '7' } },
+        { name: '/config/web/' },
+        { name: '/config/application/' },
+      ],
     });
   });
 
@@ -163,6 +172,13 @@ describe('/config', () => {
     expect(answer.json).toHaveProperty('hint');
   });
 
+  it('refuses more than 8 MiB of values', async () => {
+    for (let i = 0; i < 7; i++) await put(`large/${i}`, 'x'.repeat(2 ** 20));
+    expect((await get('large/default/0?useDefaultLabel')).status).toBe(200);
+    await put('large/7', 'x'.repeat(2 ** 20 + 1));
+    expect(await get('large/default/0?useDefaultLabel')).toMatchObject({ status: 413, json: { code: 'TooLarge' } });
+  });
+
   it('only reads', async () => {
     const answer = await send(member.url, '/config/web-prod.json', { method: 'PUT', body: '{}' });
     expect([answer.status, answer.headers.allow]).toEqual([405, 'GET, HEAD']);
@@ -181,6 +197,18 @@ describe('/config with authentication enabled', () => {
     const perm = { permType: 0, key: '/config/web', range_end: '/config/wec' };
     await member.ok(`${AUTH}RoleGrantPermission`, { name: 'web', perm });
     await member.ok(`${AUTH}AuthEnable`);
+  });
+
+  it.each([
+    'web/prod',
+    'web-prod.yaml',
+    'web/prod/shared?useDefaultLabel',
+    'web/default/teams(_)a',
+    'web/prod?wait=300',
+  ])('refuses %s without the rights', async (path) => {
+    const callers = [{}, { 'X-Config-Token': 'wrong' }, { Authorization: `Basic ${btoa('web:pass')}` }];
+    const answers = await Promise.all(callers.map((headers) => get(path, headers)));
+    expect(answers.map(({ status }) => status)).toEqual([401, 401, 403]);
   });
 
   it('has the rights of the caller, and names the prefix that is missing', async () => {

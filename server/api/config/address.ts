@@ -10,7 +10,7 @@ export interface Address {
   readonly app: string;
   /** The last has priority. */
   readonly profiles: readonly string[];
-  /** The folder below `/config/` that has the applications. */
+  /** The folder below `/config/` whose applications override those without a label. */
   readonly label: string | undefined;
   /** All sources one by one, or merged into a document, or the value of one name. */
   readonly form:
@@ -19,7 +19,7 @@ export interface Address {
     | { readonly kind: 'value'; readonly name: string };
 }
 
-/** Each needs two ranges of the transaction that reads them. */
+/** Each needs up to four ranges of the transaction that reads them. */
 const PROFILES_MAX = 20;
 /** The last hyphen separates the profiles. */
 const DOCUMENT = /^(.+)-([^-]+)\.(json|ya?ml|properties)$/s;

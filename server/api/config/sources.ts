@@ -26,12 +26,12 @@ export interface Sources {
   readonly sources: readonly Source[];
 }
 
-/** The prefixes, the one with the highest priority first. */
+/** The prefixes, the one with the highest priority first. As in Spring, a profile counts more than a label. */
 export function prefixesOf({ app, profiles, label }: Address): string[] {
-  const folder = label === undefined ? '/config/' : `/config/${label}/`;
-  const apps = [...new Set([app, SHARED])];
+  const folders = label === undefined ? ['/config/'] : [`/config/${label}/`, '/config/'];
+  const apps = folders.flatMap((folder) => [...new Set([app, SHARED])].map((name) => folder + name));
   const suffixes = [...profiles.toReversed().map((profile) => `,${profile}`), ''];
-  return [...new Set(suffixes)].flatMap((suffix) => apps.map((name) => `${folder}${name}${suffix}/`));
+  return [...new Set(suffixes)].flatMap((suffix) => apps.map((name) => `${name}${suffix}/`));
 }
 
 export async function readSources(own: OwnRpcs, call: KvCall, prefixes: readonly string[]): Promise<Sources> {
