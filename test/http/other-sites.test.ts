@@ -20,7 +20,7 @@ describe('a local store without users', () => {
   it('refuses pages of other sites over every API, and says how to allow them', async () => {
     expect(await put(foreign)).toBe(403);
     expect(await put({ origin: 'null' })).toBe(403);
-    for (const path of ['/kv/k', '/v2/keys/k', '/metrics']) {
+    for (const path of ['/kv/k', '/v2/keys/k', '/metrics', '/config/web/default', '/config/web-default.json']) {
       const { status, headers, text } = await send(member.url, path, { headers: foreign });
       expect([status, headers['access-control-allow-origin']]).toEqual([403, undefined]);
       expect(text).toContain('--cors https://other.example');

@@ -28,6 +28,8 @@ import { Pending, Rig } from '../rpc/rig.ts';
 const ALL = { key: '\0', range_end: '\0' };
 const LEASE = 5n;
 const KEYS = 3000;
+/** The keys are a configuration as well. */
+const APP = 'long'.repeat(50);
 
 /** A member whose keys need more memory than a small read may have, and whose budget for others is used up. */
 function exhausted(): Rig {
@@ -35,7 +37,7 @@ function exhausted(): Rig {
   r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: LEASE, TTL: 1_000_000n });
   for (let i = 0; i < KEYS; i += 100) {
     const success = Array.from({ length: 100 }, (_, j) => {
-      const key = `/${'long'.repeat(50)}/${i + j}`;
+      const key = `/config/${APP}/${i + j}`;
       return { request_put: { ...defaults(m.PutRequest), key, value: Buffer.alloc(1000), lease: LEASE } };
     });
     r.ok('/etcdserverpb.KV/Txn', { success });
@@ -161,6 +163,15 @@ describe('a route of a member', () => {
       leave.abort();
     }
   });
+
+  it.each(['/default', '-default.json', '/default/1?useDefaultLabel'])(
+    '/config/APP%s needs that memory',
+    async (form) => {
+      const [response] = await Promise.all([app.fetch(new Request(at(`/config/${APP}${form}`)), {}), r.rest()]);
+      expect(response.status).toBe(429);
+      expect(await response.text()).toContain('needs more than 1 MiB of memory');
+    },
+  );
 
   it('does both, as far as these tests ask', () => {
     expect(mostRead).toBeGreaterThan(DISCARDED_BYTES_MAX);
