@@ -34,7 +34,8 @@ const BUNDLED = [
 
 /** Is written when everything else is complete. */
 const BUILT = 'dist/man/roster.1';
-const SOURCES = ['client', 'confd', 'console', 'core', 'ctl', 'formats', 'packaging', 'registrator', 'server'];
+/** The sources besides those that tsconfig.build.json names. */
+const MORE_SOURCES = ['console', 'packaging'];
 const SETTINGS = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 
 function isCurrent() {
@@ -42,8 +43,10 @@ function isCurrent() {
   const hasTypes = existsSync('dist/client/index.d.ts') || !existsSync('node_modules/typescript');
   if (!existsSync(BUILT) || !hasTypes) return false;
   const { mtimeMs } = statSync(BUILT);
+  const { include } = JSON.parse(readFileSync('tsconfig.build.json', 'utf8'));
+  const folders = [...include, ...MORE_SOURCES].filter((folder) => existsSync(folder));
   // The time of a folder changes when a file is removed.
-  const files = SOURCES.flatMap((folder) => [
+  const files = folders.flatMap((folder) => [
     folder,
     ...readdirSync(folder, { recursive: true }).map((name) => join(folder, name)),
   ]);
