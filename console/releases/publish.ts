@@ -26,6 +26,7 @@ import { ownName } from '../store/author.ts';
 import { type Bytes, fromText, prefixEnd, shown, toText } from '../store/bytes.ts';
 import { type Pair, pairOf, readAll, readKey, type WirePair } from '../store/keys.ts';
 import { rpc, StoreError, session } from '../store/session.ts';
+import { deletion, mustBeOf } from '../store/txn-parts.ts';
 import { size, t } from '../text/text.ts';
 
 /** A configuration at one revision. */
@@ -199,13 +200,6 @@ async function commit(
   return release;
 }
 
-const mustBeOf = (key: Bytes, revision: number) => ({
-  key: btoa(key),
-  target: 'MOD',
-  result: 'EQUAL',
-  mod_revision: String(revision),
-});
-
 function compareOf({ key, isPrefix, must, revision }: Condition): object {
   const range = isPrefix ? { range_end: btoa(prefixEnd(key)) } : {};
   if (must === 'be of') return { ...mustBeOf(key, revision), ...range };
@@ -219,4 +213,3 @@ function compareOf({ key, isPrefix, must, revision }: Condition): object {
 const put = (key: Bytes, value: Bytes, keepsLease: boolean) => ({
   request_put: { key: btoa(key), value: btoa(value), ignore_lease: keepsLease },
 });
-const deletion = (key: Bytes) => ({ request_delete_range: { key: btoa(key) } });

@@ -4,6 +4,7 @@ import type { Bytes } from './bytes.ts';
 import type { Call } from './call-commands.ts';
 import { type Pair, readAll, readKey, readPrefix } from './keys.ts';
 import { rpc, StoreError } from './session.ts';
+import { deletion, mustBeOf } from './txn-parts.ts';
 
 /** Limit on the keys that a page reads for this; a whole store is the business of rosterctl. */
 export const KEYS_MAX = 10_000;
@@ -59,15 +60,6 @@ export async function planMoves(pairs: readonly Pair[], from: Bytes, to: Bytes):
   }
   return moves;
 }
-
-const mustBeOf = (key: Bytes, revision: number) => ({
-  key: btoa(key),
-  target: 'MOD',
-  result: 'EQUAL',
-  mod_revision: String(revision),
-});
-
-const deletion = (key: Bytes) => ({ request_delete_range: { key: btoa(key) } });
 
 /** `isRename`: the old keys go, and their leases come along. */
 export function moveCalls(moves: readonly Move[], isRename: boolean): readonly Call[] {
