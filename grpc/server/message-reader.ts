@@ -7,8 +7,6 @@ import { GrpcStatus, otherError, type RosterError } from '../../core/errors.ts';
 
 export const PREFIX_BYTES = 5;
 const BUFFER_BYTES_MIN = 16 * 1024;
-/** One full frame reserves room for a message of 128 KiB, which is then copied only once. */
-const GROWTH = 8;
 
 /** Memory shared by the incomplete messages of all calls. */
 export class AssemblyMemory {
@@ -121,7 +119,7 @@ export class MessageReader {
     if (this.#body === undefined || this.#body.length < needed) {
       // The buffer grows with the received bytes, not with the announced length: a prefix of five bytes must not
       // reserve memory for a whole message.
-      const size = Math.min(this.#announced, Math.max(BUFFER_BYTES_MIN, GROWTH * needed));
+      const size = Math.min(this.#announced, Math.max(BUFFER_BYTES_MIN, 2 * needed));
       const more = size - (this.#body?.length ?? 0);
       if (!this.#memory.take(more)) {
         throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too many requests are being received at once');
