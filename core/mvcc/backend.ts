@@ -4,6 +4,7 @@
  * conformance suite (test/conformance/backend.ts).
  */
 import type { ByteString } from '../util/bytes.ts';
+import type { LentRow } from '../util/lent-row.ts';
 
 /** The names of etcd's buckets. */
 export const BUCKETS = [
@@ -49,17 +50,6 @@ export interface BackendView {
   scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void;
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   close(): void;
-}
-
-/** A row in borrowed memory, valid until the visitor returns or reads something else from the backend. */
-export interface LentRow {
-  /** The key is `keyBytes[keyStart..keyEnd]`. */
-  readonly keyBytes: Uint8Array;
-  readonly keyStart: number;
-  readonly keyEnd: number;
-  /** The value is `valueBytes[0..valueEnd]`. */
-  readonly valueBytes: Uint8Array;
-  readonly valueEnd: number;
 }
 
 /**

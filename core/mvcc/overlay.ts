@@ -4,8 +4,8 @@
  */
 import { assert } from '../util/assert.ts';
 import { BTree, type BTreeCursor } from '../util/btree.ts';
-import { type ByteString, fromByteString } from '../util/bytes.ts';
-import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket, type LentRow } from './backend.ts';
+import type { ByteString } from '../util/bytes.ts';
+import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from './backend.ts';
 
 /** The new value of a key; null if deleted. */
 export type Row = Uint8Array | null;
@@ -114,11 +114,6 @@ export class Overlay {
   get #open(): Generation {
     return this.#generations[this.#generations.length - 1]!;
   }
-}
-
-/** Wraps a row in memory for callers that take borrowed rows. */
-export function lentRow(key: ByteString, value: Uint8Array): LentRow {
-  return { keyBytes: fromByteString(key), keyStart: 0, keyEnd: key.length, valueBytes: value, valueEnd: value.length };
 }
 
 /** The source with the smallest key; of equal ones the first, which is the newest. */

@@ -4,7 +4,8 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import { type ByteString, toByteString } from '../util/bytes.ts';
-import type { Backend, LentRow } from './backend.ts';
+import type { LentRow } from '../util/lent-row.ts';
+import type { Backend } from './backend.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeySpace } from './key-space.ts';
 import type { KeyLeases } from './kv-store.ts';

@@ -3,10 +3,9 @@
  * leaves before their branches. The two meta pages come first but depend on the rest, so the same rows are laid out
  * twice: first to measure, then to write. Keeps one leaf and one branch per level in memory.
  */
-import type { LentRow } from '../../../core/mvcc/backend.ts';
-import { lentRow } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
+import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
 import {
   BUCKET_FLAG,
   BUCKET_HEADER_BYTES,

@@ -5,17 +5,11 @@
  */
 import { join } from 'node:path';
 import { open, type RootDatabase } from 'lmdb';
-import {
-  type Backend,
-  type BackendSize,
-  type BackendView,
-  BUCKETS,
-  type Bucket,
-  type LentRow,
-} from '../../../core/mvcc/backend.ts';
-import { type Generation, lentRow, Overlay } from '../../../core/mvcc/overlay.ts';
+import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
+import { type Generation, Overlay } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
+import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
 import { sleep } from '../../../host/wait.ts';
 import { diskError, isFullDisk } from './disk-error.ts';
 import { LargeValues } from './large-values.ts';

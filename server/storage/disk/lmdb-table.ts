@@ -1,9 +1,10 @@
 /** Reads the tables of LMDB: the form of keys and values, copied and borrowed rows, and views of one moment. */
 import type { Database, RangeOptions, Transaction } from 'lmdb';
-import type { BackendView, Bucket, LentRow } from '../../../core/mvcc/backend.ts';
+import type { BackendView, Bucket } from '../../../core/mvcc/backend.ts';
 import type { Row, RowSource } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type ByteString, EMPTY_BYTES, toByteString } from '../../../core/util/bytes.ts';
+import type { LentRow } from '../../../core/util/lent-row.ts';
 
 /** A row in LMDB's own buffers. */
 export class LmdbRow implements LentRow {

@@ -3,18 +3,12 @@
  * MemoryDisk, on which a new MemoryBackend can be opened.
  */
 
-import {
-  type Backend,
-  type BackendSize,
-  type BackendView,
-  BUCKETS,
-  type Bucket,
-  type LentRow,
-} from '../../../core/mvcc/backend.ts';
-import { type Generation, lentRow, Overlay, type Row } from '../../../core/mvcc/overlay.ts';
+import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
+import { type Generation, Overlay, type Row } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { BTree } from '../../../core/util/btree.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
+import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
 
 /** The committed data. */
 export class MemoryDisk {

@@ -6,9 +6,10 @@
  */
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
 import { AUTHORS_ROWS } from '../../../core/mvcc/authors.ts';
-import type { Bucket, LentRow } from '../../../core/mvcc/backend.ts';
+import type { Bucket } from '../../../core/mvcc/backend.ts';
 import { parseRevision, revisionIn, tombstoneKey } from '../../../core/mvcc/revision.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../../core/util/bytes.ts';
+import type { LentRow } from '../../../core/util/lent-row.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { AlarmMember, Member } from '../../../core/wire/messages.ts';
 import { StoredAlarm } from '../../../core/wire/stored.ts';

@@ -1,0 +1,18 @@
+/** Rows that a scan passes on without copying them. */
+import { type ByteString, fromByteString } from './bytes.ts';
+
+/** A row in borrowed memory, valid until the visitor returns or reads something else from the backend. */
+export interface LentRow {
+  /** The key is `keyBytes[keyStart..keyEnd]`. */
+  readonly keyBytes: Uint8Array;
+  readonly keyStart: number;
+  readonly keyEnd: number;
+  /** The value is `valueBytes[0..valueEnd]`. */
+  readonly valueBytes: Uint8Array;
+  readonly valueEnd: number;
+}
+
+/** Wraps a row in memory for callers that take borrowed rows. */
+export function lentRow(key: ByteString, value: Uint8Array): LentRow {
+  return { keyBytes: fromByteString(key), keyStart: 0, keyEnd: key.length, valueBytes: value, valueEnd: value.length };
+}
