@@ -4,14 +4,12 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { ENCRYPTED, SEALED } from '../../records/sealed-text.ts';
 import { SpringCipher } from './spring-cipher.ts';
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const KEY_BYTES = 32;
-const SEALED = /sealed\(([A-Za-z0-9-]{1,32})\.([A-Za-z0-9_-]+)\)/g;
-/** Also finds Spring's texts, with all that may belong to them: those of RSA are base64, and `{key:NAME}` may come first. */
-const ENCRYPTED = new RegExp(`${SEALED.source}|\\{cipher\\}([A-Za-z0-9{][A-Za-z0-9]*)`, 'g');
 const SPRING_PASSWORD = 'cipher';
 const SPRING_SALT = 'cipher-salt';
 
@@ -135,6 +133,3 @@ export class SecretKeys {
 }
 
 const failed = (text: string): Error => otherError(GrpcStatus.FAILED_PRECONDITION, text);
-
-/** Whether a value has a sealed text in it, or one of Spring's. */
-export const isSealed = (text: string): boolean => text.search(ENCRYPTED) >= 0;

@@ -4,8 +4,9 @@
  * A template can turn a secret into anything, so no search would find it in an output or an error. A template that has
  * read a secret therefore runs a second time, on the sealed texts. People get to see only what that run gives as well.
  */
-import { isSealed, type SecretKeys } from '../../client/sealed/secret-keys.ts';
+import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
 import { messageOf } from '../../host/log.ts';
+import { isSealed } from '../../records/sealed-text.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';

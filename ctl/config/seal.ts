@@ -1,8 +1,9 @@
 /** config seal: texts that only programs with a key file can read. It needs no store. */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
-import { isSealed } from '../../client/sealed/secret-keys.ts';
+import { isSealed } from '../../records/sealed-text.ts';
 import { CommandError, type Context, Exit, type Io } from '../context.ts';
+import { readLimited } from '../limited-input.ts';
 import { askSecret } from '../prompt.ts';
 
 /** Limit on the input: larger values do not fit into the store. */
@@ -64,16 +65,10 @@ Examples:
 
 async function secretFrom(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await askSecret(io, question)}\n`;
-  const chunks: Buffer[] = [];
-  let length = 0;
-  for await (const chunk of io.stdin) {
-    const bytes = Buffer.from(chunk as Uint8Array);
-    length += bytes.length;
-    if (length > INPUT_BYTES_MAX) throw new CommandError('the input has more than 8 MiB', Exit.BAD_ARGUMENTS);
-    chunks.push(bytes);
-  }
+  const input = await readLimited(io.stdin, INPUT_BYTES_MAX);
+  if (input === undefined) throw new CommandError('the input has more than 8 MiB', Exit.BAD_ARGUMENTS);
   try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(Buffer.concat(chunks));
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(input);
   } catch {
     throw new CommandError('the input is not UTF-8 text', Exit.BAD_ARGUMENTS);
   }

@@ -1,0 +1,15 @@
+/** Reads a stream to its end, up to a limit. */
+import type { Readable } from 'node:stream';
+
+/** Returns undefined if the stream has more than `bytesMax`. */
+export async function readLimited(stream: Readable, bytesMax: number): Promise<Buffer | undefined> {
+  const chunks: Buffer[] = [];
+  let length = 0;
+  for await (const chunk of stream) {
+    const bytes = Buffer.from(chunk as Uint8Array);
+    length += bytes.length;
+    if (length > bytesMax) return undefined;
+    chunks.push(bytes);
+  }
+  return Buffer.concat(chunks);
+}
