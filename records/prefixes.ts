@@ -1,4 +1,4 @@
-/** Where Roster's programs report about services, programs and files. */
+/** Where Roster's programs keep their records, and report about services, programs and files. */
 import { FAILURES_PREFIX } from './failure.ts';
 import { PROGRAMS_PREFIX } from './program.ts';
 import { PUBLISHED_PREFIX } from './published.ts';
@@ -12,4 +12,12 @@ export const REPORT_PREFIXES = [FAILURES_PREFIX, PROGRAMS_PREFIX, PUBLISHED_PREF
 
 export function isReport(key: string): boolean {
   return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));
+}
+
+/** Roster's programs keep their records below these. */
+const OWN_PREFIXES = ['/_roster/', '/roster/'];
+
+/** The prefix of Roster's own records that includes `prefix` or lies within it, if any. */
+export function ownPrefixAt(prefix: string): string | undefined {
+  return OWN_PREFIXES.find((own) => own.startsWith(prefix) || prefix.startsWith(own));
 }
