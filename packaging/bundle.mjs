@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { licenses } from './bundling.mjs';
-import { bundleFor, GROUPS, OPTIONAL, rolldown } from './programs.mjs';
+import { bundleFor, GROUPS, OPTIONAL, plainRequire, rolldown } from './programs.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -28,6 +28,10 @@ output.push(...(await page.generate()).output);
 const commonjs = await bundleFor(inputOf(LIBRARIES), EXTERNAL);
 const names = { entryFileNames: '[name].cjs', chunkFileNames: 'chunks/[name].cjs' };
 output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, ...names })).output);
+
+/** A thread gets its code as text, so this file contains its packages. */
+const thread = await bundleFor({ 'threads/schemas': join(root, 'server/api/schemas/thread.ts') }, [], [plainRequire()]);
+output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs' })).output);
 
 // Writes only what has changed, so that programs keep running while an unchanged checkout is built again.
 const chunks = join(dist, 'chunks');

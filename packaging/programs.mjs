@@ -73,3 +73,8 @@ export function bundleFor(input, external, plugins = []) {
     },
   });
 }
+
+/** For CommonJS, where both forms are the same: the bundler can only follow the plain one. */
+export function plainRequire() {
+  return { name: 'plain-require', transform: (code) => code.replaceAll('createRequire(import.meta.url)(', 'require(') };
+}

@@ -61,6 +61,7 @@ const allowed: Record<string, readonly string[]> = {
   'go-template': ['text', 'core/util'],
   // What people write: YAML, TOML and JSON, for all programs.
   formats: ['text', 'host', 'core/util'],
+  'formats/schema': ['formats', 'records', 'core/util'],
   // What one program writes to the store and another reads. The console's pages do, too.
   records: [],
 
@@ -123,8 +124,10 @@ const allowed: Record<string, readonly string[]> = {
 
   'server/api/threads': [],
   'server/api/security': ['server/api/threads', 'server/config', 'host', 'core'],
+  'server/api/schemas': ['server/api/threads', 'server/config', 'formats', 'records', 'core'],
   'server/api/rpc': [
     'grpc/call',
+    'server/api/schemas',
     'server/api/security',
     'server/member/upkeep',
     'server/storage/snapshot',
@@ -142,9 +145,18 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   'server/api/gateway': ['grpc/call', 'grpc/server', 'server/api/http', 'server/api/rpc', 'core'],
-  'server/api/kv': ['grpc/call', 'server/api/gateway', 'server/api/http', 'server/api/rpc', 'server/config', 'core'],
+  'server/api/kv': [
+    'formats/schema',
+    'grpc/call',
+    'server/api/gateway',
+    'server/api/http',
+    'server/api/rpc',
+    'server/config',
+    'core',
+  ],
   'server/api/config': ['formats', 'grpc/call', 'server/api/kv', 'server/api/rpc', 'core'],
   'server/api/v2': [
+    'formats/schema',
     'grpc/call',
     'server/api/http',
     'server/api/monitoring',

@@ -68,7 +68,10 @@ export function createStateMachine({ backend, staging, clock, limits = {} }: Cre
     const store = new MvccStore({
       backend: on,
       leases: lessor,
-      onRevision: (batch) => hub.notify(batch),
+      onRevision: (batch) => {
+        hub.notify(batch);
+        machine.onRevision?.(batch);
+      },
       ...(all.pairCacheBytesMax === undefined ? {} : { pairCacheBytesMax: all.pairCacheBytesMax }),
     });
     return { backend: on, store, lessor };

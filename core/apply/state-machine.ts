@@ -14,6 +14,7 @@ import { checkMemberChange, type MembershipLimits } from '../membership/rules.ts
 import type { Backend } from '../mvcc/backend.ts';
 import type { StoreSource } from '../mvcc/held-store.ts';
 import type { HashRule, KvHashResult } from '../mvcc/kv-hash.ts';
+import type { RevisionEvents } from '../mvcc/kv-store.ts';
 import type { Staging } from '../mvcc/staging.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { ConfChange } from '../raft/conf-change.ts';
@@ -106,6 +107,8 @@ export class StateMachine implements Machine {
   onWork: (() => void) | undefined;
   /** Called when a compaction starts to remove revisions, and when it has finished. */
   onCompaction: ((underWay: boolean) => void) | undefined;
+  /** Called with the changes of each revision. A snapshot replaces {@link store} without a call. */
+  onRevision: ((batch: RevisionEvents) => void) | undefined;
   /** Called with the TTL of each lease that is granted. */
   onLeaseGranted: ((ttlSeconds: number) => void) | undefined;
   /** Lease operations in this process, for metrics. */

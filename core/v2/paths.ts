@@ -113,3 +113,10 @@ export function visitAncestors(path: ByteString, visit: (ancestor: ByteString) =
     if (!visit(path.slice(0, at))) return;
   }
 }
+
+const IN_ORDER_DIGITS = 20;
+
+/** The path of the file that a POST to directory `dir` creates at `revision`. */
+export function inOrderPath(dir: ByteString, revision: number): ByteString {
+  return `${dir === ROOT ? '' : dir}/${String(revision).padStart(IN_ORDER_DIGITS, '0')}`;
+}

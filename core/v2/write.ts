@@ -12,13 +12,22 @@ import type { KeyValue } from '../wire/messages.ts';
 import { V2Action, V2Op, type V2Record, type V2Request } from '../wire/stored.ts';
 import { V2Code, V2Refusal } from './errors.ts';
 import type { V2Answer, V2Node } from './node.ts';
-import { below, ENDED_KEY, fileKey, markedPath, markerKey, markersAt, ROOT, recordsBelow } from './paths.ts';
+import {
+  below,
+  ENDED_KEY,
+  fileKey,
+  inOrderPath,
+  markedPath,
+  markerKey,
+  markersAt,
+  ROOT,
+  recordsBelow,
+} from './paths.ts';
 import { dirNode, emptyRecord, fileNode, fileRecord, readRecord, recordValue } from './record.ts';
 import { dirAt, hasBelow, isDir, missing, newest, unmarkedAncestors } from './tree.ts';
 
 const { SET, CREATE, UPDATE, COMPARE_AND_SWAP, DELETE, COMPARE_AND_DELETE, NONE, EXPIRE } = V2Action.values;
 const LEASE_ID_MAX = 2n ** 63n - 1n;
-const IN_ORDER_DIGITS = 20;
 
 export interface V2State {
   readonly store: KvStore;
@@ -59,10 +68,7 @@ class Write {
   run(): V2Answer | V2Refusal | RosterError {
     const { op, path } = this.#request;
     const { values } = V2Op;
-    if (op === values.POST) {
-      const number = String(this.#index + 1).padStart(IN_ORDER_DIGITS, '0');
-      return this.#create(path === ROOT ? `/${number}` : `${path}/${number}`);
-    }
+    if (op === values.POST) return this.#create(inOrderPath(path, this.#index + 1));
     if (path === ROOT) return this.#ofRoot();
     if (op === values.SET) return this.#set();
     if (op === values.CREATE) return this.#create(path);

@@ -11,7 +11,7 @@ import { nativeAddons, nodeFolder } from './parts.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 /** What `server/config/package-files.ts` reads. */
-const FILES = ['dist/console', 'packaging/systemd/roster.service'];
+const FILES = ['dist/console', 'dist/threads', 'packaging/systemd/roster.service'];
 /** Native addons are loaded from a file system in memory. */
 const NODE_FLAGS = ['--experimental-vfs', '--disable-warning=ExperimentalWarning'];
 /** Programs for another processor run in an emulator, with the libraries of Debian's packages for cross-compiling. */

@@ -5,7 +5,7 @@
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { licenses } from '../bundling.mjs';
-import { bundleFor, GROUPS, OPTIONAL } from '../programs.mjs';
+import { bundleFor, GROUPS, OPTIONAL, plainRequire } from '../programs.mjs';
 
 const { resolve } = createRequire(import.meta.url);
 const main = fileURLToPath(new URL('main.mjs', import.meta.url));
@@ -32,7 +32,7 @@ export async function bundlePrograms() {
     }
   };
   const names = { chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } };
-  await add({ main }, names, [...PACKAGES, ...OPTIONAL, 'koffi', /\.node$/], [insideExecutable()]);
+  await add({ main }, names, [...PACKAGES, ...OPTIONAL, 'koffi', /\.node$/], [insideExecutable(), plainRequire()]);
   for (const name of PACKAGES) await add({ [`modules/${name}`]: resolve(name) });
   return { modules: new Map([...texts].map(([name, text]) => [name, wrapped(text)])), licenses: found };
 }
@@ -43,8 +43,6 @@ function insideExecutable() {
     name: 'inside-executable',
     resolveId: (source) => (source === LMDB_LOADER ? `\0${LMDB_LOADER}` : null),
     load: (id) => (id === `\0${LMDB_LOADER}` ? `export default () => require('../addons/lmdb.node');` : null),
-    // In CommonJS, both are the same.
-    transform: (code) => code.replaceAll('createRequire(import.meta.url)(', 'require('),
   };
 }
 

@@ -59,9 +59,16 @@ export function listPackageFiles(folder: string): string[] {
 export function moduleText(name: string): string {
   const sea = embedded();
   if (sea !== undefined) return embeddedFile(sea, `modules/${name}.js`).toString();
-  const text = readFileSync(createRequire(import.meta.url).resolve(name), 'utf8');
-  return `(function (exports, require, module) {${text}\n})`;
+  return asFunction(readFileSync(createRequire(import.meta.url).resolve(name), 'utf8'));
 }
+
+/** Like {@link moduleText}, for a CommonJS file of this package. */
+export function bundleText(path: string): string {
+  const sea = embedded();
+  return asFunction((sea === undefined ? readFileSync(pathOf(path)) : embeddedFile(sea, path)).toString());
+}
+
+const asFunction = (text: string): string => `(function (exports, require, module) {${text}\n})`;
 
 /** The program and its first arguments, which start `roster` as this process was started. */
 export function rosterCommand(): [program: string, ...args: string[]] {

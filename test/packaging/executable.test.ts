@@ -121,6 +121,11 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the execu
     // Searched in a thread.
     expect((await browser.send('/console/api/search?q=ap%2Ble&regex')).text).toContain('"match":"apple"');
 
+    // Checked in a thread, which has the parser of YAML.
+    expect(ctl('put', '/_roster/schemas//b/', '{"additionalProperties": {"type": "array"}}').status).toBe(0);
+    expect(ctl('put', '/b/list.yaml', '- a').status).toBe(0);
+    expect(ctl('put', '/b/list.yaml', 'a: b').output).toContain('/b/list.yaml: expected a list (schema of /b/)');
+
     const written = root.files().filter((path) => !before.includes(path));
     expect(written.filter((path) => !path.startsWith('data/store'))).toEqual([]);
   });

@@ -3,6 +3,7 @@
  * of statuses and hints for the store's errors.
  */
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { refusingPrefix } from '../../../formats/schema/refusal.ts';
 import { GO_STATUS_NAMES } from '../../../grpc/call/go-status.ts';
 import { httpStatusOf } from '../gateway/grpc-status.ts';
 
@@ -73,6 +74,11 @@ export function errorAnswer(error: RosterError, compactRevision: number): ErrorA
   if (error instanceof HttpError) {
     const { status, code, hint, details, headers } = error.parts;
     return { status, body: { error: message, code, hint, ...details }, headers: { ...headers } };
+  }
+  const schema = refusingPrefix(message);
+  if (schema !== undefined) {
+    const hint = `Change the value. The rules: rosterctl config schema ${schema}`;
+    return { status: 400, body: { error: message, code: 'SchemaRefused', hint }, headers: {} };
   }
   const [status, hint] = TABLE[error.code] ?? [httpStatusOf(error), 'See the message.'];
   const headers: Record<string, string> = {};

@@ -11,6 +11,7 @@ import type { CallContext, CheckDone, UnaryDone } from '../../../grpc/call/servi
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { SpaceQuota } from '../../member/upkeep/quota.ts';
+import { Schemas } from '../schemas/schemas.ts';
 import { Security } from '../security/security.ts';
 import { signatureOf } from './author.ts';
 import { ReadBudget } from './read-budget.ts';
@@ -20,6 +21,7 @@ export interface RpcContext {
   readonly node: Node;
   readonly machine: StateMachine;
   readonly security: Security;
+  readonly schemas: Schemas;
   /** Members of the cluster as known to this member, sorted by ID. */
   members(): Member[];
   /** Whether this member is a learner, which answers only a few RPCs (see guard.ts). */
@@ -66,6 +68,7 @@ export function rpcContext(
     answers: { count: 0 },
     snapshots: { sentAtMs: 0 },
     security: parts.security ?? new Security(parts),
+    schemas: new Schemas(parts.machine),
     members: () => membership.members,
     isLearner: () => membership.member(parts.identity.memberId)?.isLearner === true,
   };
@@ -97,9 +100,33 @@ export function completed<T extends object>(context: RpcContext, result: T | Ros
 
 /**
  * Proposes `request`, which the node takes ownership of, on behalf of the caller and answers with the result of applying
- * it.
+ * it. Its values must fit the schemas of their prefixes.
  */
 export function proposed<R extends ProposedRequest>(
+  context: RpcContext,
+  call: CallContext,
+  request: R,
+  done: (result: ResultOf<R>) => void,
+): void {
+  const pairs = context.schemas.concerned(request);
+  if (pairs.length === 0) {
+    proposeNow(context, call, request, done);
+    return;
+  }
+  const check: CheckDone = (denied) => {
+    if (denied !== undefined) return done(denied);
+    context.schemas.check(pairs, (refusal) => {
+      if (refusal !== undefined) done(refusal);
+      else if (call.cancelled) done(rosterError('Canceled'));
+      else proposeNow(context, call, request, done);
+    });
+  };
+  // The permission first: others may neither learn the rules of a schema nor use the time of its thread.
+  if (call.admission === undefined) check(undefined);
+  else call.admission.checkConfirmed((request.put ?? request.txn ?? request.v2)!, check);
+}
+
+function proposeNow<R extends ProposedRequest>(
   context: RpcContext,
   call: CallContext,
   request: R,

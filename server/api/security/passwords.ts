@@ -78,7 +78,7 @@ export class WorkerPasswords implements Passwords {
   readonly #jobsMax: number;
   readonly #thread = new JobThreads<Job, string>({
     code: THREAD,
-    data: moduleText('bcryptjs'),
+    data: () => moduleText('bcryptjs'),
     threadsMax: 1,
   });
   #closed = false;

@@ -14,7 +14,8 @@ export interface JobThreadsOptions {
    * must start from JavaScript, and tests run these files as TypeScript. It can use `require`.
    */
   readonly code: string;
-  readonly data?: unknown;
+  /** Called for each thread that starts. */
+  readonly data?: () => unknown;
   readonly threadsMax: number;
 }
 
@@ -33,6 +34,9 @@ interface Thread<Job, Result> {
   /** Ends a job that takes too long, or an idle thread. */
   timer: NodeJS.Timeout | undefined;
 }
+
+/** A thread's first message, once it has loaded its code. */
+const READY = 'ready';
 
 type Answer<Result> = { readonly result: Result } | { readonly error: string };
 
@@ -95,9 +99,9 @@ export class JobThreads<Job, Result> {
   #begin(task: Task<Job, Result>): void {
     let worker: Worker;
     try {
-      worker = new Worker(threadCode(this.#options.code), { eval: true, workerData: this.#options.data });
+      worker = new Worker(threadCode(this.#options.code), { eval: true, workerData: this.#options.data?.() });
     } catch (error) {
-      // The system allows no further thread.
+      // The system allows no further thread, or its data cannot be read.
       task.done(error as Error);
       return;
     }
@@ -105,14 +109,14 @@ export class JobThreads<Job, Result> {
     this.#threads.add(thread);
     // The thread must not keep the process running.
     worker.unref();
-    worker.on('message', (answer: Answer<Result>) => this.#answered(thread, answer));
+    worker.on('message', (answer: Answer<Result> | typeof READY) => {
+      if (answer !== READY) this.#answered(thread, answer);
+      // The time that the thread needs to start does not count.
+      else if (thread.task === task) this.#limit(thread, task);
+    });
     // Without a listener, an error would end the process.
     worker.on('error', (error) => void this.#end(thread, error));
     worker.on('exit', () => void this.#end(thread, new Error('the thread has ended unexpectedly')));
-    // The time that the thread needs to start does not count.
-    worker.once('online', () => {
-      if (thread.task === task) this.#limit(thread, task);
-    });
     worker.postMessage(task.job);
   }
 
@@ -168,6 +172,7 @@ function threadCode(code: string): string {
   return `
 const { parentPort, workerData } = require('node:worker_threads');
 const handle = (${code})(workerData);
+parentPort.postMessage('${READY}');
 parentPort.on('message', (job) => {
   let answer;
   try {

@@ -2,6 +2,7 @@
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { V2Refusal } from '../../../core/v2/errors.ts';
+import { refusingPrefix } from '../../../formats/schema/refusal.ts';
 
 export const V2ErrorCode = {
   UNAUTHORIZED: 110,
@@ -64,9 +65,10 @@ export function storeError({ code, cause, index }: V2Refusal): V2Error {
 
 /** Converts an RPC's error for v2 clients. */
 export function callError(error: RosterError): V2Error {
-  return isUnauthorized(error)
-    ? new V2Error(V2ErrorCode.UNAUTHORIZED, 'Insufficient credentials')
-    : new V2Error(V2ErrorCode.RAFT_INTERNAL, error.message);
+  if (isUnauthorized(error)) return new V2Error(V2ErrorCode.UNAUTHORIZED, 'Insufficient credentials');
+  // Clients repeat a request after status 500.
+  const isMisfit = refusingPrefix(error.message) !== undefined;
+  return new V2Error(isMisfit ? V2ErrorCode.INVALID_FIELD : V2ErrorCode.RAFT_INTERNAL, error.message);
 }
 
 /** Whether the caller is unknown or lacks permission. */

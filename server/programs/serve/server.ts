@@ -6,6 +6,7 @@ import type { Node } from '../../../core/node/node.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { unhealthyReason } from '../../api/monitoring/probes.ts';
+import type { Schemas } from '../../api/schemas/schemas.ts';
 import { readAuthToken, weakSecret } from '../../api/security/auth-token.ts';
 import { firstAccess } from '../../api/security/first-access.ts';
 import { Security } from '../../api/security/security.ts';
@@ -64,6 +65,7 @@ export class Server implements RunningServer {
   readonly #peers: Peers;
   readonly #leaders = new LeaderChanges();
   readonly #security: Security;
+  readonly #schemas: Schemas;
   readonly #upkeep: Upkeep;
   readonly #listeners: ClientListeners;
   readonly #comparison: CorruptionWorld;
@@ -130,6 +132,7 @@ export class Server implements RunningServer {
       measurements,
       stopping: ending.signal,
     });
+    this.#schemas = rpcs.context.schemas;
     const peers = new Peers({
       flags,
       tls: tls.peer,
@@ -248,7 +251,7 @@ export class Server implements RunningServer {
       });
     });
     await this.#listeners.close();
-    await this.#security.close();
+    await Promise.all([this.#security.close(), this.#schemas.close()]);
     this.#storage.stopWaitingForRoom();
     await new Promise<void>((resolve) => {
       this.#node.stop((error) => {

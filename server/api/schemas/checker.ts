@@ -1,0 +1,133 @@
+/**
+ * Runs checks off the event loop, in two threads. Every check begins in the quick one. A check that overruns there
+ * starts again in the slow one, and so do the next ones of its key. A pattern that never ends therefore holds up other
+ * keys once, and a busy machine causes no refusal.
+ */
+import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { CHECK_MS_MAX, readingMs, TOO_SLOW } from '../../../formats/schema/refusal.ts';
+import { bundleText } from '../../config/package-files.ts';
+import { JobThreads, type Task, TookTooLong } from '../threads/job-threads.ts';
+import type { Finding, Job } from './thread.ts';
+
+const QUICK_MS = 100;
+/** Limits on all checks that wait or run. */
+export const CHECKS_MAX = 4_096;
+export const CHECK_BYTES_MAX = 64 * 1024 * 1024;
+/** Limit on the checks in the slow thread, each of which may take a second. */
+export const SLOW_CHECKS_MAX = 8;
+/** With this many slow keys, all keys of the schema go to the slow thread. */
+const SLOW_KEYS_MAX = 3;
+/** How long after the last overrun the slow keys of a schema are remembered. */
+const REMEMBERED_MS = 60_000;
+
+/** Makes a module of the text that it gets as `data`. */
+const THREAD = `(text) => {
+  const module = { exports: {} };
+  (0, eval)(text)(module.exports, require, module);
+  return module.exports.start();
+}`;
+
+/** A store without schemas never starts one, nor reads its code. */
+const newThread = () =>
+  new JobThreads<Job, Finding>({ code: THREAD, data: () => bundleText('dist/threads/schemas.cjs'), threadsMax: 1 });
+
+export interface Check {
+  /** The prefix of the schema, and the first key. */
+  readonly prefix: ByteString;
+  readonly key: ByteString;
+  readonly job: Job;
+  readonly done: (result: Finding | RosterError) => void;
+}
+
+interface SlowKeys {
+  readonly keys: Set<ByteString>;
+  readonly timer: NodeJS.Timeout;
+}
+
+export class Checker {
+  readonly #quickThread = newThread();
+  readonly #slowThread = newThread();
+  /** The checks in the quick thread and its queue. */
+  readonly #quick = new Map<Check, Task<Job, Finding>>();
+  readonly #slowKeys = new Map<ByteString, SlowKeys>();
+  #bytes = 0;
+  #isClosed = false;
+
+  add(check: Check): void {
+    const bytes = bytesOf(check.job);
+    if (this.#isClosed) check.done(rosterError('Stopped'));
+    else if (this.#quick.size >= CHECKS_MAX || this.#bytes + bytes > CHECK_BYTES_MAX) {
+      check.done(rosterError('RequestTooManyRequests'));
+    } else {
+      this.#bytes += bytes;
+      if (this.#isSlow(check)) this.#runSlowly(check);
+      else this.#runQuickly(check);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const { timer } of this.#slowKeys.values()) clearTimeout(timer);
+    await Promise.all([this.#quickThread, this.#slowThread].map((thread) => thread.close(rosterError('Stopped'))));
+  }
+
+  #runQuickly(check: Check): void {
+    const answered = (result: Finding | Error) => {
+      this.#quick.delete(check);
+      if (result instanceof TookTooLong) this.#overran(check);
+      else this.#finish(check, result);
+    };
+    const task = this.#quickThread.add(check.job, answered, QUICK_MS + readingMs(valueBytesOf(check.job)));
+    // The system may have refused a thread.
+    if (this.#quickThread.jobs > 0) this.#quick.set(check, task);
+  }
+
+  #overran(check: Check): void {
+    const { prefix, key } = check;
+    const slow = this.#slowKeys.get(prefix) ?? {
+      keys: new Set(),
+      timer: setTimeout(() => this.#slowKeys.delete(prefix), REMEMBERED_MS).unref(),
+    };
+    this.#slowKeys.set(prefix, slow);
+    slow.timer.refresh();
+    if (slow.keys.size < SLOW_KEYS_MAX) slow.keys.add(key);
+    this.#runSlowly(check);
+    // The running one last: its end starts a new thread for the next in the queue.
+    for (const [other, task] of [...this.#quick].reverse()) {
+      if (!this.#isSlow(other) || !this.#quickThread.cancel(task, true)) continue;
+      this.#quick.delete(other);
+      this.#runSlowly(other);
+    }
+  }
+
+  #isSlow({ prefix, key }: Check): boolean {
+    const keys = this.#slowKeys.get(prefix)?.keys;
+    return keys !== undefined && (keys.has(key) || keys.size >= SLOW_KEYS_MAX);
+  }
+
+  #runSlowly(check: Check): void {
+    if (this.#slowThread.jobs >= SLOW_CHECKS_MAX) {
+      this.#finish(check, rosterError('RequestTooManyRequests'));
+      return;
+    }
+    const answered = (result: Finding | Error) => {
+      if (result instanceof TookTooLong) this.#slowKeys.get(check.prefix)?.timer.refresh();
+      else this.#slowKeys.get(check.prefix)?.keys.delete(check.key);
+      this.#finish(check, result instanceof TookTooLong ? { at: 0, rule: TOO_SLOW } : result);
+    };
+    this.#slowThread.add(check.job, answered, CHECK_MS_MAX + readingMs(valueBytesOf(check.job)));
+  }
+
+  #finish({ job, done }: Check, result: Finding | Error): void {
+    this.#bytes -= bytesOf(job);
+    if (!(result instanceof Error) || result instanceof RosterError) done(result);
+    else done(otherError(GrpcStatus.INTERNAL, `etcdserver: the check of the schema failed: ${result.message}`));
+  }
+}
+
+const valueBytesOf = ({ values }: Job): number =>
+  values.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+
+/** The checks of values share the text of their schema. */
+const bytesOf = (job: Job): number => (job.values.length === 0 ? job.schema.length : valueBytesOf(job));

@@ -1,0 +1,114 @@
+/**
+ * Checks writes against the schemas of their prefixes, and new schemas themselves. The member that receives a write
+ * checks it before the log. Applying an entry never depends on a schema, so members cannot disagree.
+ */
+import type { StateMachine } from '../../../core/apply/state-machine.ts';
+import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import type { ProposedRequest } from '../../../core/machine.ts';
+import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
+import { refusalText, TOO_SLOW } from '../../../formats/schema/refusal.ts';
+import { nearestPrefix, SCHEMA_BYTES_MAX, SCHEMAS_MAX, SCHEMAS_PREFIX, unfitPrefix } from '../../../records/schema.ts';
+import { Checker } from './checker.ts';
+import { StoredSchemas } from './stored-schemas.ts';
+import { type WrittenPair, writtenPairs } from './written-pairs.ts';
+
+/** The release whose members check writes. */
+const SCHEMAS_SINCE = '0.2.0';
+
+type Done = (refusal: RosterError | undefined) => void;
+
+export class Schemas {
+  readonly #machine: StateMachine;
+  readonly #stored: StoredSchemas;
+  readonly #checker = new Checker();
+
+  constructor(machine: StateMachine) {
+    this.#machine = machine;
+    this.#stored = new StoredSchemas(machine);
+  }
+
+  /** The pairs of `request` that need a check: those below a schema, and schemas. */
+  concerned(request: ProposedRequest): readonly WrittenPair[] {
+    const { texts } = this.#stored;
+    return writtenPairs(request, this.#machine.store).filter(
+      ({ key }) => key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && nearestPrefix(key, texts) !== undefined),
+    );
+  }
+
+  /** Calls `done` once, with the first refusal. */
+  check(pairs: readonly WrittenPair[], done: Done): void {
+    const { texts } = this.#stored;
+    const schemas = pairs.filter(({ key }) => key.startsWith(SCHEMAS_PREFIX));
+    const refusal = this.#unfitSchema(schemas);
+    if (refusal !== undefined) {
+      done(refusal);
+      return;
+    }
+    const steps = schemas.map((pair) => (next: Done) => this.#checkSchema(pair, next));
+    const groups = new Map<ByteString, WrittenPair[]>();
+    for (const pair of pairs) {
+      const prefix = nearestPrefix(pair.key, texts);
+      if (prefix !== undefined) groups.set(prefix, [...(groups.get(prefix) ?? []), pair]);
+    }
+    for (const [prefix, group] of groups) {
+      const schema = texts.get(prefix)!;
+      steps.push((next) => this.#checkValues(prefix, schema, group, next));
+    }
+    const next: Done = (refused) => (refused !== undefined || steps.length === 0 ? done(refused) : steps.pop()!(next));
+    next(undefined);
+  }
+
+  close(): Promise<void> {
+    return this.#checker.close();
+  }
+
+  #unfitSchema(schemas: readonly WrittenPair[]): RosterError | undefined {
+    if (schemas.length === 0) return undefined;
+    if (!this.#machine.everyMemberHas(SCHEMAS_SINCE)) {
+      const text = `etcdserver: not capable: a schema needs Roster ${SCHEMAS_SINCE} or newer on every member`;
+      return otherError(GrpcStatus.FAILED_PRECONDITION, text);
+    }
+    const { texts } = this.#stored;
+    const added = new Set<ByteString>();
+    for (const { key, value } of schemas) {
+      const prefix = key.slice(SCHEMAS_PREFIX.length);
+      const unfit = unfitPrefix(prefix);
+      if (unfit !== undefined) return refused(key, unfit);
+      if (value.length > SCHEMA_BYTES_MAX) return refused(key, `a schema has at most ${SCHEMA_BYTES_MAX / 1024} KiB`);
+      if (texts.has(prefix)) continue;
+      if (texts.size + added.add(prefix).size > SCHEMAS_MAX) {
+        return refused(key, `a store has at most ${SCHEMAS_MAX} schemas: delete one first`);
+      }
+    }
+    return undefined;
+  }
+
+  #checkSchema({ key, value }: WrittenPair, done: Done): void {
+    this.#checker.add({
+      prefix: SCHEMAS_PREFIX,
+      key,
+      job: { schema: toByteString(value), values: [] },
+      done: (found) =>
+        done(found instanceof RosterError ? found : found === null ? undefined : refused(key, found.rule)),
+    });
+  }
+
+  #checkValues(prefix: ByteString, schema: ByteString, pairs: readonly WrittenPair[], done: Done): void {
+    const values = pairs.map(({ key, value }) => [key.slice(prefix.length), toByteString(value)] as const);
+    this.#checker.add({
+      prefix,
+      key: pairs[0]!.key,
+      job: { schema, values },
+      done: (found) => {
+        if (found === null || found instanceof RosterError) done(found ?? undefined);
+        // Nobody knows which of several values took too long.
+        else if (found.rule === TOO_SLOW && pairs.length > 1) done(refused(prefix, found.rule, prefix));
+        else done(refused(pairs[found.at]!.key, found.rule, prefix));
+      },
+    });
+  }
+}
+
+function refused(key: ByteString, rule: string, prefix?: ByteString): RosterError {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `etcdserver: ${refusalText(key, rule, prefix)}`);
+}

@@ -1,0 +1,44 @@
+/** The schemas in this member's store, kept in memory so that a write finds its own with one search. */
+import type { StateMachine } from '../../../core/apply/state-machine.ts';
+import type { MvccStore } from '../../../core/mvcc/store.ts';
+import { assert } from '../../../core/util/assert.ts';
+import { type ByteString, prefixEnd, toByteString } from '../../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
+import { SCHEMAS_PREFIX, unfitPrefix } from '../../../records/schema.ts';
+
+export class StoredSchemas {
+  readonly #machine: StateMachine;
+  readonly #texts = new Map<ByteString, ByteString>();
+  /** The store that was read. A snapshot replaces it. */
+  #store: MvccStore | undefined;
+
+  constructor(machine: StateMachine) {
+    this.#machine = machine;
+    machine.onRevision = ({ events }) => {
+      for (const { type, kv } of events) {
+        if (!kv!.key.startsWith(SCHEMAS_PREFIX)) continue;
+        if (type === EventType.values.PUT) this.#add(kv!);
+        else this.#texts.delete(kv!.key.slice(SCHEMAS_PREFIX.length));
+      }
+    };
+  }
+
+  /** The text of each schema by its prefix. */
+  get texts(): ReadonlyMap<ByteString, ByteString> {
+    const { store } = this.#machine;
+    if (store !== this.#store) {
+      const stored = store.range(SCHEMAS_PREFIX, prefixEnd(SCHEMAS_PREFIX));
+      assert(typeof stored !== 'string', 'the latest revision can always be read');
+      this.#store = store;
+      this.#texts.clear();
+      for (const pair of stored.kvs) this.#add(pair);
+    }
+    return this.#texts;
+  }
+
+  #add({ key, value }: KeyValue): void {
+    const prefix = key.slice(SCHEMAS_PREFIX.length);
+    // An older member or etcd accepts any key.
+    if (unfitPrefix(prefix) === undefined) this.#texts.set(prefix, toByteString(value));
+  }
+}

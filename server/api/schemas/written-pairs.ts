@@ -1,0 +1,36 @@
+/** The values that a request may write, over every API. */
+import type { ProposedRequest } from '../../../core/machine.ts';
+import type { KvStore } from '../../../core/mvcc/kv-store.ts';
+import { inOrderPath } from '../../../core/v2/paths.ts';
+import { isDir } from '../../../core/v2/tree.ts';
+import type { PutRequest, TxnRequest } from '../../../core/wire/messages.ts';
+import { V2Op, type V2Request } from '../../../core/wire/stored.ts';
+
+export type WrittenPair = Pick<PutRequest, 'key' | 'value'>;
+
+export function writtenPairs({ put, txn, v2 }: ProposedRequest, store: KvStore): WrittenPair[] {
+  if (put !== undefined) return ofPut(put);
+  if (txn !== undefined) return ofTxn(txn);
+  return v2 === undefined ? [] : ofV2(v2, store);
+}
+
+const ofPut = (put: PutRequest): WrittenPair[] => (put.ignore_value ? [] : [put]);
+
+/** Both branches, because the choice is made later, in the log. */
+function ofTxn({ success, failure }: TxnRequest): WrittenPair[] {
+  return [...success, ...failure].flatMap(({ request_put: put, request_txn: txn }) =>
+    put !== undefined ? ofPut(put) : txn !== undefined ? ofTxn(txn) : [],
+  );
+}
+
+function ofV2({ op, path, value, dir, refresh }: V2Request, store: KvStore): WrittenPair[] {
+  const { SET, CREATE, POST, UPDATE, COMPARE_AND_SWAP } = V2Op.values;
+  // The name will be a revision, so this one stands for it.
+  if (op === POST) return dir ? [] : [{ key: inOrderPath(path, store.revision + 1), value }];
+  const writes =
+    (op === CREATE && !dir) ||
+    (op === SET && !dir && !refresh) ||
+    (op === UPDATE && !refresh && !isDir(store, path)) ||
+    (op === COMPARE_AND_SWAP && !refresh);
+  return writes ? [{ key: path, value }] : [];
+}
