@@ -1,5 +1,6 @@
 /** One-sentence hints for errors that the user can do something about. */
 import { type ErrorCode, GrpcStatus, type RosterError } from '../core/errors.ts';
+import { refusingPrefix } from '../formats/schema/refusal.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:
@@ -64,6 +65,8 @@ export function remedy(error: RosterError): string | undefined {
   const known = error.code === 'Other' ? undefined : HINTS[error.code];
   if (known !== undefined) return known;
   const { message, status } = error;
+  const schema = refusingPrefix(message);
+  if (schema !== undefined) return schemaHint(schema);
   const told = BY_TEXT.find(([pattern]) => pattern.test(message));
   if (told !== undefined) return told[1];
   if (status === GrpcStatus.UNIMPLEMENTED) return 'the server is older than this command';
@@ -73,3 +76,6 @@ export function remedy(error: RosterError): string | undefined {
   }
   return undefined;
 }
+
+export const schemaHint = (prefix: string): string =>
+  `the rules: rosterctl config schema ${prefix} (--delete removes them)`;

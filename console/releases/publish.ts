@@ -148,6 +148,9 @@ export async function publish(
     const owned = target?.ended === 'back' ? appliedWrites(target, prefix, edits) : [];
     return commit(newRelease(configuration, release), pairs, edits, reason.message, owned);
   }
+  // The store checks the values against their schemas in a branch that never runs.
+  const failure = [...edits].flatMap(([key, value]) => (value === undefined ? [] : [put(key, value, false)]));
+  await rpc('kv/txn', { failure });
   const canary: CanaryRecord = { release: (record?.last ?? 0) + 1, labels: trial.labels };
   return commit(newCanary(configuration, release, canary), pairs, new Map(), reason.message);
 }

@@ -24,6 +24,7 @@ import { nameOf, publishRelease } from './publication.ts';
 import { showOutcome } from './publish-report.ts';
 import { publishAgain, startTrial } from './publishing.ts';
 import { driftOf, situationOf } from './release-plan.ts';
+import { refuseMisfits } from './schema-check.ts';
 import { holdCanary, withoutCanary } from './trial.ts';
 
 interface ApplyFlags extends FolderFlags, ShowFlags {
@@ -106,6 +107,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     flags,
   );
   showConflicts(context, conflicts, flags);
+  await refuseMisfits(context, changes);
   if (flags.plan === true) {
     context.print('Plan only: nothing was changed.');
     if (changes.length + conflicts.length > 0) context.exitCode = DIFFERS;

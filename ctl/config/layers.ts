@@ -19,6 +19,7 @@ import { widthOf } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';
 import { addPublishCommand } from './publish.ts';
 import { pairsOf, type Released, releaseAt } from './releases.ts';
+import { addSchemaCommand } from './schema.ts';
 import { addSealCommand } from './seal.ts';
 import { addStatusCommand } from './status.ts';
 
@@ -40,6 +41,7 @@ export function addConfigCommand(program: Command, context: Context): void {
   const config = program.command('config').description('Publishes releases of a configuration, and shows its options');
   addPublishCommand(config, context);
   addStatusCommand(config, context);
+  addSchemaCommand(config, context);
   addSealCommand(config, context);
   config
     .command('show [args...]')

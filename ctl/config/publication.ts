@@ -93,8 +93,8 @@ export async function publishRelease(context: Context, draft: Draft): Promise<nu
 /** Records a release for some programs. Changes no key of the configuration. Returns the same as publishRelease. */
 export async function publishCanary(context: Context, draft: Draft, trial: Trial): Promise<number | undefined> {
   const { configuration, changes } = draft;
-  // It will be for everyone.
-  changesOf(changes, configuration.prefix, draft);
+  // It will be for everyone. The store checks the values against their schemas in a branch that never runs.
+  await context.client.txn({ failure: changesOf(changes, configuration.prefix, draft) }, context.call);
   const publication = newCanary(
     configuration,
     recordOf(draft, { ...appliedFields(draft), canary: trial.text }),

@@ -1,6 +1,7 @@
 /** config publish: releases the keys below a prefix, with changes or as they are, for everyone or for a few first. */
 import type { Command } from 'commander';
 import type { ByteString } from '../../core/util/bytes.ts';
+import { ownPrefixAt } from '../../records/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { unsupported } from '../output/print.ts';
@@ -72,7 +73,7 @@ async function publish(context: Context, args: readonly string[], flags: Command
 
 /** Throws a CommandError for a prefix with keys that Roster's programs write. */
 function refuseOwnKeys(prefix: ByteString): void {
-  const own = ['/_roster/', '/roster/'].find((one) => one.startsWith(prefix) || prefix.startsWith(one));
+  const own = ownPrefixAt(prefix);
   if (own === undefined) return;
   const name = prefix === '' ? 'all keys' : shownKey(prefix);
   throw new CommandError(`${name}: keys below ${own} are Roster's own and have no releases`, Exit.BAD_ARGUMENTS);

@@ -22,6 +22,7 @@ import {
 import { type Outcome, type PrintFlags, showOutcome, showPlanned } from './publish-report.ts';
 import { edited, type ReleasePlan, repeated, type Situation, situationOf } from './release-plan.ts';
 import { type Place, releaseOf } from './releases.ts';
+import { refuseMisfits } from './schema-check.ts';
 
 export interface PublishFlags extends PrintFlags {
   plan?: boolean;
@@ -69,6 +70,9 @@ export async function publishChecked(context: Context, task: Task): Promise<numb
     if (first !== undefined) refuseOvertaken(first, now, plan, target !== undefined);
     first ??= now;
     const { record, canary } = now.configuration;
+    // The end of a trial for nobody writes no value.
+    const goesBack = canary !== undefined && release !== canary.release;
+    if (!goesBack) await refuseMisfits(context, plan.changes, target !== undefined);
     if (flags.plan === true && (canary !== undefined || isAnything(now, plan))) {
       showPlanned(context, prefix, plan, flags);
       return 0;

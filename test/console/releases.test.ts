@@ -124,6 +124,23 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(poolsOf()).toEqual([30, 30, 30]);
   });
 
+  it('shows the rule of a schema that refuses a value, for a release and for a trial', async () => {
+    await client.put(`/_roster/schemas/${PREFIX}`, '{"properties": {"pool": {"type": "integer"}}}');
+    for (const [value, trial] of [
+      ['many', undefined],
+      ['lots', 'instance=web-2'],
+    ]) {
+      await type(value!, 'A mistake');
+      if (trial !== undefined) await page.getByLabel(/^As release 5 of/).selectOption(trial);
+      await button('Publish').click();
+      await page.getByText('/config/web/pool: expected an integer (schema of /config/web/)').waitFor();
+      await button('Discard').click();
+      await open('releases');
+      await title('Release 3 is for everyone, and all 3 programs run it.');
+    }
+    await client.delete(`/_roster/schemas/${PREFIX}`);
+  });
+
   it('goes back by keyboard alone, also over what was changed without a release', async () => {
     await client.put(`${PREFIX}pool`, '35');
     await page.getByText('Changed since, without a release: pool.').waitFor();
