@@ -3,12 +3,16 @@
  * the same machine and with the same load generator. Each server has one member or several.
  */
 import { parseArgs } from 'node:util';
+import { rpcs } from '../core/rpc/table.ts';
+import { encode } from '../core/wire/binary.ts';
+import { PutRequest } from '../core/wire/messages.ts';
+import { SCHEMAS_PREFIX } from '../records/schema.ts';
 import { etcdVersion } from './etcd-binary.ts';
 import { median } from './histogram.ts';
-import { type LoadOptions, type LoadResult, runLoad } from './load.ts';
-import { CONNECTIONS_MAX, KEY_SPACE, randomPuts, VALUE_BYTES, WARM_UP, warmUp } from './puts.ts';
+import { type CallKind, type LoadOptions, type LoadResult, runLoad } from './load.ts';
+import { CONNECTIONS_MAX, KEY_SPACE, randomPuts, randomPutsBelow, VALUE_BYTES, WARM_UP, warmUp } from './puts.ts';
 import { type ClusterUnderTest, serverNames, startServers } from './servers.ts';
-import { leaderOf } from './status.ts';
+import { callOnce, leaderOf } from './status.ts';
 import { clusterCpuSeconds } from './workloads/section.ts';
 
 const help = `npm run bench -- put [options]
@@ -20,6 +24,8 @@ const help = `npm run bench -- put [options]
   --rounds 5             runs of each server, alternating
   --folder DIR           folder for the data directories (default: the system's temporary folder)
   --before DIR           compare with another built checkout instead of etcd, such as one of the last release
+  --schemas 0,1,1000     numbers of schemas, one run for each; the keys are /config/web/key-N
+  --checked              with --schemas: the first one applies to these keys, instead of all to others
   --only roster|etcd     measure only this server, for profiling`;
 
 export async function benchPut(args: string[]): Promise<void> {
@@ -34,6 +40,8 @@ export async function benchPut(args: string[]): Promise<void> {
       rounds: { type: 'string', default: '5' },
       folder: { type: 'string' },
       before: { type: 'string' },
+      schemas: { type: 'string' },
+      checked: { type: 'boolean', default: false },
       only: { type: 'string' },
       help: { type: 'boolean', default: false },
     },
@@ -56,13 +64,31 @@ export async function benchPut(args: string[]): Promise<void> {
         `${values.rounds} rounds of ${values.seconds} s each, in turn, after ${WARM_UP.seconds} s of ${WARM_UP.clients} clients\n`,
     );
     for (const cluster of clusters) await warmUp(cluster);
-    const rounds: Rounds = { count: Number(values.rounds), seconds: Number(values.seconds) };
+    const kind = values.schemas === undefined ? randomPuts : randomPutsBelow(CONFIGURATION);
+    const rounds: Rounds = { count: Number(values.rounds), seconds: Number(values.seconds), kind };
     if (values.rate !== undefined) rounds.perSecond = Number(values.rate);
-    for (const clients of values.clients.split(',').map(Number)) {
-      report(await compare(clusters, values.target, clients, rounds), clients);
+    for (const schemas of values.schemas?.split(',').map(Number) ?? [undefined]) {
+      if (schemas !== undefined) await setSchemas(clusters, schemas, values.checked);
+      for (const clients of values.clients.split(',').map(Number)) {
+        report(await compare(clusters, values.target, clients, rounds), clients);
+      }
     }
   } finally {
     for (const cluster of clusters) await cluster.stop();
+  }
+}
+
+const CONFIGURATION = '/config/web/';
+const SCHEMA = Buffer.from('{"patternProperties": {"^key-": {"type": "string", "pattern": "^[a-z]+$"}}}');
+
+/** etcd and older builds store them like any other key. */
+async function setSchemas(clusters: readonly ClusterUnderTest[], count: number, checked: boolean): Promise<void> {
+  console.log(`schemas: ${count}${checked && count > 0 ? ', one of them for the keys' : ''}`);
+  for (const { members } of clusters) {
+    for (let at = 0; at < count; at++) {
+      const key = SCHEMAS_PREFIX + (checked && at === 0 ? CONFIGURATION : `/config/other-${at}/`);
+      await callOnce(members[0]!, rpcs.put, encode(PutRequest, { key, value: SCHEMA }));
+    }
   }
 }
 
@@ -79,6 +105,7 @@ interface Run extends LoadResult {
 interface Rounds {
   count: number;
   seconds: number;
+  kind: CallKind;
   /** Makes an open loop. */
   perSecond?: number;
 }
@@ -89,7 +116,7 @@ async function compare(
   clusters: readonly ClusterUnderTest[],
   target: 'members' | 'leader',
   clients: number,
-  { count, seconds: length, ...pace }: Rounds,
+  { count, seconds: length, kind, ...pace }: Rounds,
 ): Promise<Results> {
   const results = new Map<string, Run[]>(clusters.map(({ name }) => [name, []]));
   const load = async (cluster: ClusterUnderTest, seconds: number): Promise<Run> => {
@@ -98,7 +125,7 @@ async function compare(
       ports: called.map(({ port }) => port),
       clients,
       connections: CONNECTIONS_MAX,
-      kinds: [randomPuts],
+      kinds: [kind],
     };
     const before = await clusterCpuSeconds(cluster);
     const result = await runLoad({ ...options, ...pace, seconds });

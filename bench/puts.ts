@@ -13,8 +13,8 @@ export const CONNECTIONS_MAX = 100;
 
 const value = Buffer.alloc(VALUE_BYTES, 'v');
 
-function randomPut(): Uint8Array {
-  const key = `key-${String(Math.floor(Math.random() * KEY_SPACE)).padStart(6, '0')}`;
+function randomPut(prefix: string): Uint8Array {
+  const key = `${prefix}key-${String(Math.floor(Math.random() * KEY_SPACE)).padStart(6, '0')}`;
   return encode(PutRequest, { key, value });
 }
 
@@ -31,4 +31,6 @@ export async function warmUp({ members }: ClusterUnderTest, seconds: number = WA
   await runLoad({ ports, clients: WARM_UP.clients, connections: CONNECTIONS_MAX, kinds: [randomPuts], seconds });
 }
 
-export const randomPuts: CallKind = { path: PUT_PATH, request: randomPut };
+export const randomPutsBelow = (prefix: string): CallKind => ({ path: PUT_PATH, request: () => randomPut(prefix) });
+
+export const randomPuts = randomPutsBelow('');
