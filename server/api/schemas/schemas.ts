@@ -15,6 +15,8 @@ import { type WrittenPair, writtenPairs } from './written-pairs.ts';
 /** The release whose members check writes. */
 const SCHEMAS_SINCE = '0.2.0';
 
+const NONE: readonly WrittenPair[] = [];
+
 type Done = (refusal: RosterError | undefined) => void;
 
 export class Schemas {
@@ -29,11 +31,15 @@ export class Schemas {
 
   /** The pairs of `request` that need a check: those below a schema, and schemas. */
   concerned(request: ProposedRequest): readonly WrittenPair[] {
-    const { texts } = this.#stored;
-    return writtenPairs(request, this.#machine.store).filter(
-      ({ key }) => key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && nearestPrefix(key, texts) !== undefined),
-    );
+    // Fast path for most writes, without allocations.
+    if (request.put !== undefined && !this.#needsCheck(request.put)) return NONE;
+    return writtenPairs(request, this.#machine.store).filter(this.#needsCheck);
   }
+
+  readonly #needsCheck = ({ key }: WrittenPair): boolean => {
+    const { texts } = this.#stored;
+    return key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && nearestPrefix(key, texts) !== undefined);
+  };
 
   /** Calls `done` once, with the first refusal. */
   check(pairs: readonly WrittenPair[], done: Done): void {

@@ -1,4 +1,5 @@
 /** Settings of V8's garbage collector for a process that is a member of the store and nothing else. */
+import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 
 const SETTINGS = [
@@ -9,13 +10,39 @@ const SETTINGS = [
   ['parallel-scavenge', '--no-parallel-scavenge'],
 ] as const;
 
-/** The flags to set, without those that the operator has given to Node.js. */
-export function collectorFlags(nodeArguments: readonly string[]): string[] {
+/**
+ * V8 collects the young generation when this percentage of it is full. With V8's own 80, each collection stops a calm
+ * store for 5 to 10 ms, with 15 for about 2. Under a full load, early collections would move pending requests to the
+ * old generation.
+ */
+const YOUNG = { name: 'minor-gc-task-trigger', calm: 15, busy: 80 } as const;
+/** The share of time in which the event loop works, from which the load is no longer calm. */
+const BUSY_SHARE = 0.75;
+const LOAD_INTERVAL_MS = 1_000;
+
+/**
+ * The flags for an event loop that works for `busyShare` of the time, without those that the operator has given to
+ * Node.js.
+ */
+export function collectorFlags(nodeArguments: readonly string[], busyShare: number): string[] {
   const given = nodeArguments.join(' ').replaceAll('_', '-');
-  return SETTINGS.filter(([name]) => !given.includes(name)).map(([, flag]) => flag);
+  const young = [YOUNG.name, `--${YOUNG.name}=${busyShare < BUSY_SHARE ? YOUNG.calm : YOUNG.busy}`] as const;
+  return [...SETTINGS, young].filter(([name]) => !given.includes(name)).map(([, flag]) => flag);
 }
 
 /** To be called when the member has started, because V8 refuses cached code once a flag has changed. */
 export function tuneCollector(): void {
-  for (const flag of collectorFlags(process.execArgv)) setFlagsFromString(flag);
+  let current: readonly string[] = [];
+  let before = performance.eventLoopUtilization();
+  const tune = (busyShare: number) => {
+    const flags = collectorFlags(process.execArgv, busyShare);
+    for (const flag of flags) if (!current.includes(flag)) setFlagsFromString(flag);
+    current = flags;
+  };
+  tune(0);
+  setInterval(() => {
+    const now = performance.eventLoopUtilization();
+    tune(performance.eventLoopUtilization(now, before).utilization);
+    before = now;
+  }, LOAD_INTERVAL_MS).unref();
 }

@@ -167,9 +167,8 @@ export class LogFiles implements LogDisk {
     this.#underWay++;
     return (error) => {
       this.#underWay--;
-      const path = this.#path(name);
-      const cause = systemCode(error) === 'ENOENT' ? this.#lost(path) : error;
-      done(cause == null ? undefined : diskError(action, path, cause));
+      const cause = systemCode(error) === 'ENOENT' ? this.#lost(this.#path(name)) : error;
+      done(cause == null ? undefined : diskError(action, this.#path(name), cause));
       if (this.#closing !== undefined && this.#underWay === 0) this.#closeNow();
     };
   }
