@@ -4,14 +4,14 @@
  */
 import { assert } from '../util/assert.ts';
 import { encodedOf } from './encoded.ts';
-import { emptyMessage, type Fielded, type FieldPlan, fieldsOf, nestedPlan, type Plan, planOf } from './plan.ts';
+import { type Fielded, type FieldPlan, fieldsOf, nestedPlan, type Plan, planOf } from './plan.ts';
 import { Reader } from './reader.ts';
 import type { MessageType } from './schema.ts';
 import { BackwardWriter } from './writer.ts';
 
 /** A message with all fields at their defaults and new empty lists. */
 export function defaults<T extends object>(type: MessageType<T>): T {
-  return emptyMessage(planOf(type)) as T;
+  return planOf(type).empty() as T;
 }
 
 const writer = new BackwardWriter();
@@ -44,7 +44,7 @@ export function encodeLent<T extends object>(type: MessageType<T>, message: Part
 export function decode<T extends object>(type: MessageType<T>, bytes: Uint8Array, start = 0, end = bytes.length): T {
   assert(0 <= start && start <= end && end <= bytes.length, 'decode: the range must lie within the bytes');
   const plan = planOf(type);
-  const message = emptyMessage(plan);
+  const message = plan.empty();
   readMessage(new Reader(bytes, start, end), plan, message, plan.depthMax, true);
   return message as T;
 }
@@ -187,7 +187,7 @@ function readElement(reader: Reader, field: FieldPlan, tag: number, list: unknow
 /** Reads a nested message, and merges it with an earlier one in the same field. */
 function readNested(reader: Reader, field: FieldPlan, earlier: Fielded | undefined, depthLeft: number): Fielded {
   const plan = nestedPlan(field);
-  const message = earlier ?? emptyMessage(plan);
+  const message = earlier ?? plan.empty();
   const stop = reader.block();
   const outer = reader.end;
   reader.end = stop;

@@ -5,7 +5,7 @@
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { type ByteString, fromBase64, fromByteString, toBase64, toByteString } from '../util/bytes.ts';
 import { endOfScalar, endOfValue, skipSpace } from './json-text.ts';
-import { emptyMessage, type Fielded, type FieldPlan, nestedPlan, type Plan, planOf } from './plan.ts';
+import { type Fielded, type FieldPlan, nestedPlan, type Plan, planOf } from './plan.ts';
 import type { EnumType, Kind, MessageType } from './schema.ts';
 
 /** Encodes `message` as one line of JSON. Missing fields count as unset. */
@@ -121,7 +121,7 @@ class Reader {
   message(plan: Plan, depthLeft: number): Fielded {
     if (depthLeft === 0) throw refusal(`messages nested deeper than ${plan.depthMax}`);
     this.#open('{');
-    const message = emptyMessage(plan);
+    const message = plan.empty();
     const known = namesOf(plan);
     const seen = new Set<FieldPlan>();
     while (this.#more('}')) {

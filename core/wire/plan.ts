@@ -1,6 +1,6 @@
 /**
  * A message type prepared for the codecs: its fields with their tags, in order for the encoder and by number for the
- * decoder, and a template for decoded messages. Created once per type.
+ * decoder, and a factory for decoded messages. Created once per type.
  */
 import { assert } from '../util/assert.ts';
 import { EMPTY_BYTES } from '../util/bytes.ts';
@@ -55,12 +55,10 @@ export interface Plan {
   readonly fieldsWith: ReadonlyMap<string, readonly FieldPlan[]> | undefined;
   readonly byNumber: readonly (FieldPlan | undefined)[];
   /**
-   * The fields with their defaults, in the order of the table, so that all messages of a type have the same shape.
-   * Members of a wide oneof are added only when set.
+   * Makes a message with all fields unset, in the order of the table, so that all messages of a type have the same
+   * shape. Members of a wide oneof are added only when set.
    */
-  readonly template: Readonly<Fielded>;
-  /** Names of the repeated fields, since each message needs its own lists. */
-  readonly lists: readonly string[];
+  readonly empty: () => Fielded;
 }
 
 const plans = new WeakMap<object, Plan>();
@@ -85,11 +83,21 @@ export function fieldsOf({ fields, fieldsWith }: Plan, message: Fielded): readon
   return fields;
 }
 
-/** A message with all fields unset. */
-export function emptyMessage(plan: Plan): Fielded {
-  const message = { ...plan.template };
-  for (const name of plan.lists) message[name] = [];
-  return message;
+/**
+ * One function that copied the templates of all types would add each field by itself, because V8 remembers only four
+ * shapes at one place in the code. So each type gets an object literal of its own.
+ */
+function factoryOf(template: Readonly<Fielded>, lists: readonly string[]): () => Fielded {
+  const names = Object.keys(template);
+  const fields = names.map((name, at) => `${JSON.stringify(name)}: ${lists.includes(name) ? '[]' : `values[${at}]`}`);
+  try {
+    // oxlint-disable-next-line no-implied-eval -- the text has only the names of the schema
+    const compiled = new Function('values', `return () => ({ ${fields.join(', ')} });`);
+    return (compiled as (values: unknown[]) => () => Fielded)(Object.values(template));
+  } catch {
+    // --disallow-code-generation-from-strings
+    return () => Object.fromEntries(names.map((name) => [name, lists.includes(name) ? [] : template[name]]));
+  }
 }
 
 /** The value of a field that was not sent. */
@@ -157,7 +165,7 @@ function makePlan(type: MessageType<object>): Plan {
     .filter(({ rivals }) => rivals.length >= SHAPED_ONEOF_MAX)
     .map(({ name, rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
   const fieldsWith = wide.length === 0 ? undefined : new Map(wide);
-  const plan = { name: type.name, depthMax, fields: inOrder, fieldsWith, byNumber, template, lists };
+  const plan = { name: type.name, depthMax, fields: inOrder, fieldsWith, byNumber, empty: factoryOf(template, lists) };
   plans.set(type, plan);
   return plan;
 }
