@@ -176,7 +176,7 @@ async function serve(args: string[]): Promise<number> {
   const audit = flags['audit-log'] === '' ? undefined : await AuditLog.open(flags['audit-log'], log);
   if (audit !== undefined) onHangup(manager, () => audit.reopen());
   const { startServer } = await import('./programs/serve/serve.ts');
-  const { tuneCollector } = await import('./programs/serve/garbage-collector.ts');
+  const { tuneV8 } = await import('./programs/serve/v8-settings.ts');
   const options = {
     access,
     ...(audit === undefined ? {} : { audit }),
@@ -189,7 +189,7 @@ async function serve(args: string[]): Promise<number> {
     throw error;
   });
   if (server === undefined) return 0;
-  tuneCollector();
+  tuneV8();
   void server.joined.then(() => manager.ready(() => server.isAlive()));
   const reason = await Promise.race([server.ended, aborted(signal).then(() => 'stopped' as const)]);
   manager.stopping();

@@ -1,4 +1,4 @@
-/** Settings of V8's garbage collector for a process that is a member of the store and nothing else. */
+/** Settings of V8's garbage collector and compiler for a process that is a member of the store and nothing else. */
 import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 
@@ -9,6 +9,13 @@ const SETTINGS = [
   // Few young objects survive, so that waiting for other threads takes longer than doing their work.
   ['parallel-scavenge', '--no-parallel-scavenge'],
 ] as const;
+
+/**
+ * V8 optimizes a function after some thousand calls, which takes a calm store hours. From version 12 on it does not have
+ * this flag.
+ */
+const COMPILER =
+  Number.parseInt(process.versions.v8, 10) < 12 ? ([['interrupt-budget', '--interrupt-budget=6000']] as const) : [];
 
 /**
  * V8 collects the young generation when this percentage of it is full. With V8's own 80, each collection stops a calm
@@ -24,18 +31,18 @@ const LOAD_INTERVAL_MS = 1_000;
  * The flags for an event loop that works for `busyShare` of the time, without those that the operator has given to
  * Node.js.
  */
-export function collectorFlags(nodeArguments: readonly string[], busyShare: number): string[] {
+export function v8Flags(nodeArguments: readonly string[], busyShare: number): string[] {
   const given = nodeArguments.join(' ').replaceAll('_', '-');
   const young = [YOUNG.name, `--${YOUNG.name}=${busyShare < BUSY_SHARE ? YOUNG.calm : YOUNG.busy}`] as const;
-  return [...SETTINGS, young].filter(([name]) => !given.includes(name)).map(([, flag]) => flag);
+  return [...SETTINGS, ...COMPILER, young].filter(([name]) => !given.includes(name)).map(([, flag]) => flag);
 }
 
 /** To be called when the member has started, because V8 refuses cached code once a flag has changed. */
-export function tuneCollector(): void {
+export function tuneV8(): void {
   let current: readonly string[] = [];
   let before = performance.eventLoopUtilization();
   const tune = (busyShare: number) => {
-    const flags = collectorFlags(process.execArgv, busyShare);
+    const flags = v8Flags(process.execArgv, busyShare);
     for (const flag of flags) if (!current.includes(flag)) setFlagsFromString(flag);
     current = flags;
   };
