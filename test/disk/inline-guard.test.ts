@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
+  CREDIT_MILLISECONDS_MAX,
   FORGIVEN_WRITES,
   INLINE_BYTES_MAX,
   INLINE_MILLISECONDS_MAX,
@@ -26,6 +27,17 @@ describe('InlineGuard', () => {
       guard.took(FAST);
     }
     expect(guard.allows(INLINE_BYTES_MAX + 1)).toBe(false);
+  });
+
+  it('bears a slower write after faster ones, up to a limit', () => {
+    const guard = new InlineGuard();
+    const pauseAfter = (milliseconds: number) => {
+      for (let i = 0; i < 100; i++) guard.took(FAST / 2);
+      guard.took(milliseconds);
+      return pause(guard);
+    };
+    expect(pauseAfter(FAST + CREDIT_MILLISECONDS_MAX)).toBe(0);
+    expect(pauseAfter(SLOW + CREDIT_MILLISECONDS_MAX)).toBe(PAUSE_WRITES_MIN);
   });
 
   it('pauses after each slow write, for longer each time up to a limit, and then tries again', () => {

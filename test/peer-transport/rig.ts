@@ -106,7 +106,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
   open.push(() => transport.close());
   const server: PeerServer = new PeerServer({
     ...shared,
-    onMessage: (message) => received.push(message),
+    onMessages: (messages) => received.push(...messages),
     origin: () => options.origin,
     followsLiveLeader: () => options.hasLeader === true,
     onAddress: (member, peerUrls) => announced.set(member, peerUrls),

@@ -447,7 +447,7 @@ describe('closing', () => {
       ...nothing,
       identity,
       log: pino({ enabled: false }),
-      onMessage: () => {},
+      onMessages: () => {},
       health: () => Promise.resolve(''),
     }).close();
     await expect(startMember(1n, { url: 'http://192.0.2.1:1' })).rejects.toThrow(

@@ -27,6 +27,12 @@ export interface DialTarget {
   readonly introduction: Introduction;
 }
 
+export interface Dialed {
+  readonly socket: WebSocket;
+  /** The connection below it. */
+  readonly raw: Socket;
+}
+
 export interface DialFailure {
   readonly text: string;
   /** Set if the member says that this one must stop. */
@@ -54,10 +60,10 @@ export function dial(
   identity: Identity,
   tls: Tls | undefined,
   limits: PeerLimits,
-  done: (result: WebSocket | DialFailure) => void,
+  done: (result: Dialed | DialFailure) => void,
 ): () => void {
   let settled = false;
-  const settle = (result: WebSocket | DialFailure): void => {
+  const settle = (result: Dialed | DialFailure): void => {
     if (settled) return;
     settled = true;
     clearTimeout(timer);
@@ -92,7 +98,7 @@ export function dial(
     return giveUp;
   }
   socket.on('error', (error) => fail(reasonOf(error)));
-  socket.once('open', () => settle(socket!));
+  socket.once('upgrade', ({ socket: raw }) => socket!.once('open', () => settle({ socket: socket!, raw })));
   socket.once('unexpected-response', (_request, response: IncomingMessage) => {
     const { statusCode, headers } = response;
     readText(response, limits.refusalBytesMax, (text) => {

@@ -24,7 +24,7 @@ export interface IncomingOptions {
   readonly counters: ReceivedCounters;
   readonly limits: PeerLimits;
   readonly log: Logger;
-  readonly onMessage: (message: PeerMessage) => void;
+  readonly onMessages: (messages: readonly PeerMessage[]) => void;
 }
 
 /** RFC 6455 section 7.4.1; codes from 4000 on are Roster's own. */
@@ -99,16 +99,13 @@ export class IncomingConnection {
       this.#refuse(CloseCode.INVALID, error.message);
       return;
     }
-    const { counters, onMessage } = this.#options;
+    const { counters, onMessages } = this.#options;
     counters.receivedBytes += data.length;
-    for (const message of messages) {
-      if (!this.#hasValidAddresses(message)) {
-        this.#refuse(CloseCode.POLICY, 'message with a wrong sender or recipient');
-        return;
-      }
-      counters.receivedMessages++;
-      onMessage(message);
-    }
+    const wrong = messages.findIndex((message) => !this.#hasValidAddresses(message));
+    const valid = wrong < 0 ? messages : messages.slice(0, wrong);
+    counters.receivedMessages += valid.length;
+    onMessages(valid);
+    if (wrong >= 0) this.#refuse(CloseCode.POLICY, 'message with a wrong sender or recipient');
   }
 
   #hasValidAddresses({ from, to, raft }: PeerMessage): boolean {

@@ -2,16 +2,18 @@
  * The connection to one member for one lane. Dials, redials after a failure, and sends queued messages as fast as the
  * socket accepts them. A message waits for one dial at most; Raft sends lost ones again.
  */
+import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Pace } from '../../../core/node/world.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { DurationHistogram } from '../measurements/duration-histogram.ts';
-import { type DialFailure, dial } from './dial.ts';
+import { type Dialed, type DialFailure, dial } from './dial.ts';
 import { hexId, type Introduction, type Lane, type Verdict } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 import { OutgoingQueue } from './outgoing-queue.ts';
+import { SMALL_FRAME_BYTES_MAX, smallFrame } from './small-frame.ts';
 
 export interface LinkOptions {
   readonly identity: Identity;
@@ -59,6 +61,8 @@ export class PeerLink {
   #redial: NodeJS.Timeout | undefined;
   #cancelDial: (() => void) | undefined;
   #socket: WebSocket | undefined;
+  /** The connection below `#socket`. */
+  #raw: Socket | undefined;
   #openedMs = 0;
   /** Bytes written to the socket and not yet accepted by the system. */
   #unwritten = 0;
@@ -173,7 +177,7 @@ export class PeerLink {
       limits,
       (result) => {
         this.#cancelDial = undefined;
-        if (result instanceof WebSocket) this.#opened(result);
+        if ('socket' in result) this.#opened(result);
         else this.#failed(result);
       },
     );
@@ -192,8 +196,9 @@ export class PeerLink {
     if (failure.verdict !== undefined) onVerdict(failure.verdict);
   }
 
-  #opened(socket: WebSocket): void {
+  #opened({ socket, raw }: Dialed): void {
     this.#socket = socket;
+    this.#raw = raw;
     this.#openedMs = performance.now();
     this.#unwritten = 0;
     this.#intervalsUnanswered = 0;
@@ -248,7 +253,7 @@ export class PeerLink {
   #flushSoon(): void {
     if (this.#flushDue) return;
     this.#flushDue = true;
-    queueMicrotask(() => {
+    process.nextTick(() => {
       this.#flushDue = false;
       this.#write();
       if (!this.#lossDue || this.#closing !== undefined) return;
@@ -268,11 +273,21 @@ export class PeerLink {
     if (socket?.readyState !== WebSocket.OPEN) return;
     while (this.#unwritten < this.#options.limits.writeHighWaterBytes) {
       const frame = this.#queue.takeFrame();
-      if (frame === undefined) return;
+      if (frame === undefined) {
+        // Left running, the timer would cut short the wait of a later message.
+        clearTimeout(this.#linger);
+        this.#linger = undefined;
+        return;
+      }
       const { length } = frame.bytes;
-      this.#unwritten += length;
       this.sentMessages += frame.messages;
       this.sentBytes += length;
+      // At most one such frame can stay in the buffer, so it need not be counted.
+      if (length <= SMALL_FRAME_BYTES_MAX && this.#raw!.writableLength === 0) {
+        this.#raw!.write(smallFrame(frame.bytes));
+        continue;
+      }
+      this.#unwritten += length;
       socket.send(frame.bytes, (error) => {
         if (socket === this.#socket && !error) this.#written(length);
       });

@@ -27,6 +27,8 @@ export interface PeersOptions extends PeerAnswers {
   readonly machine: Pick<StateMachine, 'membership' | 'confState'>;
   readonly node: Pick<Node, 'step' | 'unreachable' | 'followsLiveLeader'>;
   readonly log: Logger;
+  /** Runs `deliver`, which passes the messages of one frame to the node. */
+  readonly aroundFrame: (deliver: () => void) => void;
   /** Called when the other members report that this one has been removed. */
   readonly onRemoved: () => void;
   /** Called when the other members report that this member's data does not belong to their cluster. */
@@ -60,7 +62,10 @@ export class Peers implements Transport {
       identity,
       tls: this.#tls,
       log,
-      onMessage: (message) => node.step(message),
+      onMessages: (messages) =>
+        options.aroundFrame(() => {
+          for (const message of messages) node.step(message);
+        }),
       origin: () => this.#origin,
       followsLiveLeader: () => node.followsLiveLeader,
       onAddress: (id, urls) => {

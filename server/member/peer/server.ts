@@ -24,10 +24,10 @@ export interface PeerServerOptions extends PeerAnswers {
   readonly tls?: Tls | undefined;
   readonly log: Logger;
   /**
-   * Called for each message to this member. Its `bytes` are views into the received frame, which is never overwritten.
-   * An exception is not caught.
+   * Called with the messages of each frame. Their `bytes` are views into the frame, which is never overwritten. An
+   * exception is not caught.
    */
-  readonly onMessage: (message: PeerMessage) => void;
+  readonly onMessages: (messages: readonly PeerMessage[]) => void;
   /**
    * Member `id` is connected and can be reached at `peerUrls`. Called when it connects and then at every ping interval.
    */
@@ -159,13 +159,13 @@ export class PeerServer {
       return;
     }
     this.#upgrades.handleUpgrade(request, socket, head, (websocket) => {
-      const { log, onMessage, identity } = this.#options;
+      const { log, onMessages, identity } = this.#options;
       const connection = new IncomingConnection(verdict, websocket, socket, {
         self: identity.memberId,
         counters: this.#countersOf(verdict.from),
         limits: this.#limits,
         log,
-        onMessage,
+        onMessages,
       });
       this.#add(connection);
     });

@@ -9,7 +9,8 @@ import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/open-storage.ts';
 import { IdleTurns } from '../../member/upkeep/idle.ts';
 
-export interface RaftNodeParts extends Required<Pick<World, 'transport' | 'onFatal' | 'onRemoved' | 'onLeader'>> {
+export interface RaftNodeParts
+  extends Required<Pick<World, 'transport' | 'schedule' | 'onFatal' | 'onRemoved' | 'onLeader'>> {
   readonly flags: ServeFlags;
   readonly storage: Pick<Storage, 'wal' | 'machine' | 'recovered' | 'identity'>;
   readonly measurements: Measurements;
@@ -34,7 +35,6 @@ export function createRaftNode({ flags, storage, measurements, ...outside }: Raf
     ...outside,
     wal,
     machine,
-    schedule: setImmediate,
     scheduleIdle: new IdleTurns().schedule,
     crc32: zlib.crc32,
     clock: { nowMs: Date.now },

@@ -35,6 +35,7 @@ import {
 } from '../../member/start/start-warnings.ts';
 import { keepClusterVersion } from '../../member/upkeep/cluster-version.ts';
 import { type CorruptionWorld, checkBeforeStart, hashOf, keepComparing } from '../../member/upkeep/corruption-check.ts';
+import { TurnScheduler } from '../../member/upkeep/turn-scheduler.ts';
 import type { MemberTls } from '../../transport/tls/member-tls.ts';
 import { createClientApi } from './client-api.ts';
 import { Ending, type EndReason } from './ending.ts';
@@ -95,12 +96,14 @@ export class Server implements RunningServer {
     this.#weakSecret = authToken === 'simple' ? undefined : weakSecret(authToken);
     const ending = this.#ending;
     const outgoing = new Outgoing();
+    const { schedule, withTurn } = new TurnScheduler();
     // First, because it throws if log and state do not match, when nothing else needs to be closed yet.
     const node = createRaftNode({
       flags,
       storage,
       measurements,
       transport: outgoing,
+      schedule,
       onFatal: (error, contradiction) => ending.fail(error, contradiction),
       onRemoved: () => ending.removed(),
       onLeader: (leader, term) => this.#led(leader, term),
@@ -140,6 +143,7 @@ export class Server implements RunningServer {
       machine,
       node,
       log,
+      aroundFrame: withTurn,
       onRemoved: () => ending.removed(),
       onForeign: () => ending.foreign(),
       members: () => machine.membership.members,

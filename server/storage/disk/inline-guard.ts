@@ -4,8 +4,13 @@
  * while the disk is fast.
  */
 
-/** An inline write that takes longer delays other requests too much. */
+/** Inline writes that take longer on average delay other requests too much. */
 export const INLINE_MILLISECONDS_MAX = 1;
+/**
+ * Time that faster writes can save up for slower ones. On a busy machine, single writes wait for the processor, and
+ * would wait twice in the pool.
+ */
+export const CREDIT_MILLISECONDS_MAX = 4;
 /** Larger writes use the thread pool, where the overhead of switching does not matter. */
 export const INLINE_BYTES_MAX = 64 * 1024;
 /** Single writes sent to the pool after a slow inline write. Doubled each time the next attempt is slow, too. */
@@ -20,6 +25,7 @@ export class InlineGuard {
   #pauseWrites = 0;
   #nextPauseWrites = PAUSE_WRITES_MIN;
   #fastWrites = 0;
+  #creditMs = 0;
 
   /** Whether to do this single write of `bytes` inline. Must be called once per write. */
   allows(bytes: number): boolean {
@@ -31,7 +37,9 @@ export class InlineGuard {
 
   /** Records the duration of an inline write. */
   took(milliseconds: number): void {
-    if (milliseconds > INLINE_MILLISECONDS_MAX) {
+    this.#creditMs = Math.min(this.#creditMs + INLINE_MILLISECONDS_MAX - milliseconds, CREDIT_MILLISECONDS_MAX);
+    if (this.#creditMs < 0) {
+      this.#creditMs = 0;
       this.#pauseWrites = this.#nextPauseWrites;
       this.#nextPauseWrites = Math.min(this.#nextPauseWrites * 2, PAUSE_WRITES_MAX);
       this.#fastWrites = 0;

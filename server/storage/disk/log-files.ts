@@ -129,7 +129,7 @@ export class LogFiles implements LogDisk {
     const finish = this.#begin('write', name, done);
     if (hint.alone && this.#inline && this.#guard.allows(bytes.length)) {
       // Runs after the messages of this turn have been sent, because the other members can then write in parallel.
-      queueMicrotask(() => process.nextTick(finish, this.#writeInline(name, offset, bytes)));
+      process.nextTick(() => finish(this.#writeInline(name, offset, bytes)));
       return;
     }
     let file: OpenLogFile;

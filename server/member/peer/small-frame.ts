@@ -1,0 +1,25 @@
+/**
+ * WebSocket frames for small messages (RFC 6455 section 5.2). `ws` writes header and payload as two buffers and calls
+ * back in another tick, which costs a calm member more than the rest of sending.
+ */
+
+export const SMALL_FRAME_BYTES_MAX = 4096;
+
+const FINAL_BINARY = 0x82;
+const MASKED = 0x80;
+/** From this length on, two more bytes hold it. */
+const LONG = 126;
+const KEY_BYTES = 4;
+
+/** A binary frame of a client, masked with the zero key (see dial.ts). */
+export function smallFrame(payload: Uint8Array): Buffer {
+  const { length } = payload;
+  const start = (length < LONG ? 2 : 4) + KEY_BYTES;
+  const frame = Buffer.allocUnsafe(start + length);
+  frame[0] = FINAL_BINARY;
+  frame[1] = MASKED | Math.min(length, LONG);
+  if (length >= LONG) frame.writeUInt16BE(length, 2);
+  frame.writeUInt32BE(0, start - KEY_BYTES);
+  frame.set(payload, start);
+  return frame;
+}
