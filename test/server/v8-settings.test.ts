@@ -4,20 +4,20 @@ import { v8Flags } from '../../server/programs/serve/v8-settings.ts';
 
 describe('the settings of V8', () => {
   it('are known to this Node.js, and can be changed while it runs', () => {
-    const program = `for (const flag of ${JSON.stringify(v8Flags([], 0))}) v8.setFlagsFromString(flag); gc()`;
+    const program = `for (const flag of ${JSON.stringify(v8Flags([], false))}) v8.setFlagsFromString(flag); gc()`;
     const { status, stderr } = spawnSync(process.execPath, ['--expose-gc', '-e', program], { encoding: 'utf8' });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
 
   it('leave alone what the operator has set', () => {
-    const flags = v8Flags(['--minor-gc-task-trigger=50', '--heap_growing_percent=20'], 0).join(' ');
+    const flags = v8Flags(['--minor-gc-task-trigger=50', '--heap_growing_percent=20'], false).join(' ');
     expect(flags).toContain('--no-parallel-scavenge');
     expect(flags).not.toMatch(/minor-gc|heap-growing/);
-    expect(v8Flags(['--parallel-scavenge'], 0)).not.toContain('--no-parallel-scavenge');
+    expect(v8Flags(['--parallel-scavenge'], false)).not.toContain('--no-parallel-scavenge');
   });
 
   it('collect the young generation early only while the load is calm', () => {
-    expect(v8Flags([], 0.3)).toContain('--minor-gc-task-trigger=15');
-    expect(v8Flags([], 0.9)).toContain('--minor-gc-task-trigger=80');
+    expect(v8Flags([], false)).toContain('--minor-gc-task-trigger=15');
+    expect(v8Flags([], true)).toContain('--minor-gc-task-trigger=80');
   });
 });
