@@ -14,6 +14,11 @@ import { readLimited } from '../limited-input.ts';
 const FILE_BYTES_MAX = 16 * SCHEMA_BYTES_MAX;
 const TOO_LARGE = `a schema has at most ${SCHEMA_BYTES_MAX / 1024} KiB: give the folders below schemas of their own`;
 
+const FILE_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: 'there is no such file; name the prefix first, then the file',
+  EISDIR: 'this is a folder; name the file of the schema',
+};
+
 /** `text` is the JSON to store. */
 export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Schema; text: Uint8Array }> {
   try {
@@ -28,7 +33,8 @@ export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Sc
     if (text === undefined) throw new Error(TOO_LARGE);
     return { schema: withRules(Schema.parse(text)), text: Buffer.from(text) };
   } catch (error) {
-    throw new CommandError(`${file === '-' ? 'standard input' : file}: ${messageOf(error)}`, Exit.INVALID_INPUT);
+    const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error);
+    throw new CommandError(`${file === '-' ? 'standard input' : file}: ${cause}`, Exit.INVALID_INPUT);
   }
 }
 

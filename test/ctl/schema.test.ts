@@ -70,6 +70,10 @@ describe.each(stores)('config schema on %s', (name, start) => {
     expect(await set('/d/', text)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
   });
 
+  it('names the order of its arguments if there is no such file', async () => {
+    expect((await ctl('config schema schema.json /no/web/')).stderr).toContain('name the prefix first, then the file');
+  });
+
   it('needs --force where services register, and never applies to the records of Roster', async () => {
     await ctl('put /own/web/1 10.0.0.1:80 --ttl 600');
     for (const prefix of ['/services/', '/catalog/web/', '/own/']) {
