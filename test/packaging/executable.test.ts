@@ -123,7 +123,7 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the execu
 
     // Checked in a thread, which has the parser of YAML.
     expect(ctl('put', '/_roster/schemas//b/', '{"additionalProperties": {"type": "array"}}').status).toBe(0);
-    expect(ctl('put', '/b/list.yaml', '- a').status).toBe(0);
+    expect(ctl('put', '/b/list.yaml', '[a]').status).toBe(0);
     expect(ctl('put', '/b/list.yaml', 'a: b').output).toContain('/b/list.yaml: expected a list (schema of /b/)');
 
     const written = root.files().filter((path) => !before.includes(path));
