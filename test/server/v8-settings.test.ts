@@ -4,7 +4,8 @@ import { v8Flags } from '../../server/programs/serve/v8-settings.ts';
 
 describe('the settings of V8', () => {
   it('are known to this Node.js, and can be changed while it runs', () => {
-    const program = `for (const flag of ${JSON.stringify(v8Flags([], false))}) v8.setFlagsFromString(flag); gc()`;
+    const flags = [false, true, false].flatMap((isBusy) => v8Flags([], isBusy));
+    const program = `for (const flag of ${JSON.stringify(flags)}) v8.setFlagsFromString(flag); gc()`;
     const { status, stderr } = spawnSync(process.execPath, ['--expose-gc', '-e', program], { encoding: 'utf8' });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
