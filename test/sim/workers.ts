@@ -1,11 +1,13 @@
 /** Starts and stops the processes that run seeds in parallel. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { cpuSecondsOf } from '../../bench/proc.ts';
 import type { Outcome, Task } from './seed-run.ts';
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
-/** A run that takes longer than this is considered endless. */
-const RUN_MS_MAX = 180_000;
+/** A run that takes more processor time is considered endless. Beside other work, a run can wait for minutes. */
+const RUN_SECONDS_MAX = 120;
+const LOOK_MS = 10_000;
 
 interface Waiting {
   task: Task;
@@ -45,7 +47,7 @@ export class Workers {
     const waiting = this.#waiting.shift()!;
     const { task, done } = waiting;
     const over = () => {
-      clearTimeout(timer);
+      stopWatching();
       child.off('exit', onExit);
       child.off('message', onMessage);
     };
@@ -66,7 +68,7 @@ export class Workers {
       this.#next();
     };
     const onExit = (code: number | null, signal: string | null) => lost(`the process ended with ${code ?? signal}`);
-    const timer = setTimeout(() => lost('the run does not end'), RUN_MS_MAX);
+    const stopWatching = whenEndless(child, () => lost('the run does not end'));
     child.on('exit', onExit);
     child.on('message', onMessage);
     child.send(task);
@@ -76,4 +78,21 @@ export class Workers {
     for (const child of this.#all) child.kill();
     this.#all.clear();
   }
+}
+
+/** Calls `then` when the process has worked for too long from now on. Returns the function that ends the wait. */
+function whenEndless({ pid }: ChildProcess, then: () => void): () => void {
+  // Without /proc, all of the time counts.
+  const worked = () => cpuSecondsOf(pid!).catch(() => performance.now() / 1000);
+  const before = worked();
+  let isOver = false;
+  const look = async () => {
+    const seconds = (await worked()) - (await before);
+    if (!isOver && seconds > RUN_SECONDS_MAX) then();
+  };
+  const timer = setInterval(() => void look(), LOOK_MS);
+  return () => {
+    isOver = true;
+    clearInterval(timer);
+  };
 }
