@@ -164,6 +164,21 @@ export const UNSUPPORTED = ['unevaluatedProperties', 'unevaluatedItems', '$dynam
 
 /** Keywords that check nothing. Other unknown ones are skipped, too, unless they look like a mistyped rule. */
 export const ANNOTATIONS = [
-  ...['$schema', '$id', 'id', '$comment', '$anchor', 'title', 'name', 'description', 'default', 'examples'],
-  ...['example', 'deprecated', 'readOnly', 'writeOnly', 'contentEncoding', 'contentMediaType', 'contentSchema'],
+  '$schema',
+  '$id',
+  'id',
+  '$comment',
+  '$anchor',
+  'title',
+  'name',
+  'description',
+  'default',
+  'examples',
+  'example',
+  'deprecated',
+  'readOnly',
+  'writeOnly',
+  'contentEncoding',
+  'contentMediaType',
+  'contentSchema',
 ];
