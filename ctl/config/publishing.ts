@@ -70,7 +70,7 @@ export async function publishChecked(context: Context, task: Task): Promise<numb
     if (first !== undefined) refuseOvertaken(first, now, plan, target !== undefined);
     first ??= now;
     const { record, canary } = now.configuration;
-    // The end of a trial for nobody writes no value.
+    // Going back from a trial writes no value, so no schema may stop it.
     const goesBack = canary !== undefined && release !== canary.release;
     if (!goesBack) await refuseMisfits(context, plan.changes, target !== undefined);
     if (flags.plan === true && (canary !== undefined || isAnything(now, plan))) {

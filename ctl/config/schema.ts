@@ -74,7 +74,7 @@ async function list(context: Context): Promise<void> {
 
 async function noSchema(context: Context, prefix: ByteString): Promise<CommandError> {
   const failure = new CommandError(`${shownKey(prefix)} has no schema`);
-  // A user may be allowed to read only the one.
+  // The user may lack the permission to list all schemas.
   const outer = nearestPrefix(prefix, await schemaPrefixes(context).catch(() => new Set()));
   if (outer !== undefined) failure.hint = `the schema of ${shownKey(outer)} applies to it`;
   return failure;

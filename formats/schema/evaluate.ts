@@ -90,7 +90,7 @@ function ofStored(schema: Schema, rules: Rules, stored: StoredValue): Verdict {
   if (typeof rules === 'boolean' || SECRET.test(stored.bytes)) return evaluate(schema, rules, stored.bytes);
   const types = new Set(wantedTypes(schema, rules));
   const readings = Array.from(types.size > 0 ? types : (['string'] as const), (type) => readingOf(type, stored));
-  // Without any type, bytes that are no text are as good as any.
+  // A schema that asks for no type also accepts binary values.
   if (types.size === 0 && 'expected' in readings[0]!) return evaluate(schema, rules, stored.bytes);
   return some(readings.map((one) => ('value' in one ? evaluate(schema, rules, one.value) : wrongType([one.expected]))));
 }

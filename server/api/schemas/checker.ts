@@ -1,7 +1,7 @@
 /**
  * Runs checks off the event loop, in two threads. Every check begins in the quick one. A check that overruns there
  * starts again in the slow one, and so do the next ones of its key. A pattern that never ends therefore holds up other
- * keys once, and a busy machine causes no refusal.
+ * keys once, and a check that a busy machine has delayed gets a second attempt.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -79,7 +79,7 @@ export class Checker {
       else this.#finish(check, result);
     };
     const task = this.#quickThread.add(check.job, answered, QUICK_MS + readingMs(valueBytesOf(check.job)));
-    // The system may have refused a thread.
+    // If no thread could start, the check has failed already and must not be recorded.
     if (this.#quickThread.jobs > 0) this.#quick.set(check, task);
   }
 
@@ -93,7 +93,7 @@ export class Checker {
     slow.timer.refresh();
     if (slow.keys.size < SLOW_KEYS_MAX) slow.keys.add(key);
     this.#runSlowly(check);
-    // The running one last: its end starts a new thread for the next in the queue.
+    // Cancels the running check last, because that starts a new thread for the next one in the queue.
     for (const [other, task] of [...this.#quick].reverse()) {
       if (!this.#isSlow(other) || !this.#quickThread.cancel(task, true)) continue;
       this.#quick.delete(other);

@@ -107,7 +107,7 @@ export class Schemas {
       job: { schema, values },
       done: (found) => {
         if (found === null || found instanceof RosterError) done(found ?? undefined);
-        // Nobody knows which of several values took too long.
+        // A timeout does not tell which of several values caused it, so the error names the prefix.
         else if (found.rule === TOO_SLOW && pairs.length > 1) done(refused(prefix, found.rule, prefix));
         else done(refused(pairs[found.at]!.key, found.rule, prefix));
       },
