@@ -178,23 +178,16 @@ export class Client extends KeyCalls {
   /** Renews a lease once. A TTL of 0 in the response means that the lease does not exist. */
   async leaseKeepAliveOnce(id: bigint, options?: CallTarget): Promise<LeaseKeepAliveResponse> {
     const deadline = Date.now() + (options?.timeoutMs ?? this.#timeoutMs);
-    const endpoint = await this.#endpointFor(deadline, options, deadline);
-    const signal = options?.signal;
-    const stream = endpoint.stream(rpcs.leaseKeepAlive, { deadline });
-    const forget = onAbort(signal, () => stream.cancel());
-    try {
-      return await new Promise<LeaseKeepAliveResponse>((resolve, reject) => {
-        stream.on('data', resolve);
-        stream.on('error', (error: Error) => reject(signal?.aborted ? cancelled(signal) : endpoint.errorOf(error)));
-        stream.on('end', () => reject(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the stream ended`)));
-        stream.write({ ID: id });
-      });
-    } catch (error) {
-      this.#endpoints.report(endpoint, error);
-      throw error;
-    } finally {
-      forget();
-      stream.cancel();
+    for (let mayRepeat = true; ; mayRepeat = false) {
+      const endpoint = await this.#endpointFor(deadline, options, deadline);
+      const { token } = this.#endpoints.login;
+      try {
+        return await keepAliveOn(endpoint, id, deadline, options?.signal);
+      } catch (error) {
+        if (mayRepeat && this.#endpoints.login.renewable(error, token)) continue;
+        this.#endpoints.report(endpoint, error);
+        throw error;
+      }
     }
   }
 
@@ -247,12 +240,20 @@ export class Client extends KeyCalls {
     options?: CallTarget,
   ): AsyncGenerator<Res, void> {
     const started = Date.now();
-    const endpoint = await this.#endpointFor(started + this.#dialTimeoutMs, options, started + this.#timeoutMs);
-    try {
-      yield* endpoint.answers(method, request, options?.signal);
-    } catch (error) {
-      this.#endpoints.report(endpoint, error);
-      throw error;
+    for (let mayRepeat = true; ; mayRepeat = false) {
+      const endpoint = await this.#endpointFor(started + this.#dialTimeoutMs, options, started + this.#timeoutMs);
+      const { token } = this.#endpoints.login;
+      try {
+        for await (const answer of endpoint.answers(method, request, options?.signal)) {
+          mayRepeat = false;
+          yield answer;
+        }
+        return;
+      } catch (error) {
+        if (mayRepeat && this.#endpoints.login.renewable(error, token)) continue;
+        this.#endpoints.report(endpoint, error);
+        throw error;
+      }
     }
   }
 
@@ -269,13 +270,14 @@ export class Client extends KeyCalls {
     let renewed = false;
     for (;;) {
       const endpoint = await this.#endpointFor(Math.min(deadline, started + this.#dialTimeoutMs), options, deadline);
+      const { token } = this.#endpoints.login;
       try {
         onSend?.();
         return await endpoint.unary(method, request, deadline, options?.signal, metadata);
       } catch (error) {
         if (this.closed.aborted) throw otherError(GrpcStatus.CANCELLED, 'the client is closed', { cause: error });
         if (!(error instanceof RosterError)) throw error;
-        if (!renewed && this.#endpoints.login.renewable(error)) {
+        if (!renewed && this.#endpoints.login.renewable(error, token)) {
           renewed = true;
           continue;
         }
@@ -325,4 +327,25 @@ function onlyReads(request: Partial<TxnRequest>): boolean {
   const reads = (op: RequestOp): boolean =>
     op.request_range !== undefined || (op.request_txn !== undefined && onlyReads(op.request_txn));
   return (request.success ?? []).every(reads) && (request.failure ?? []).every(reads);
+}
+
+async function keepAliveOn(
+  endpoint: Endpoint,
+  id: bigint,
+  deadline: number,
+  signal: AbortSignal | undefined,
+): Promise<LeaseKeepAliveResponse> {
+  const stream = endpoint.stream(rpcs.leaseKeepAlive, { deadline });
+  const forget = onAbort(signal, () => stream.cancel());
+  try {
+    return await new Promise<LeaseKeepAliveResponse>((resolve, reject) => {
+      stream.on('data', resolve);
+      stream.on('error', (error: Error) => reject(signal?.aborted ? cancelled(signal) : endpoint.errorOf(error)));
+      stream.on('end', () => reject(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the stream ended`)));
+      stream.write({ ID: id });
+    });
+  } finally {
+    forget();
+    stream.cancel();
+  }
 }

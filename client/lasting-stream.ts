@@ -28,6 +28,8 @@ export class LastingStream<Req extends object, Res extends object> {
   readonly #options: StreamOptions;
   #life: AbortController | undefined;
   #stream: Duplex<Req, Res> | undefined;
+  /** The token with which the stream was opened. */
+  #token: string | undefined;
 
   constructor(endpoints: EndpointSet, method: Callable<Req, Res>, owner: StreamOwner<Res>, options: StreamOptions) {
     this.#endpoints = endpoints;
@@ -55,6 +57,13 @@ export class LastingStream<Req extends object, Res extends object> {
     this.#stream?.cancel();
   }
 
+  /** Replaces the current stream if `error`, which came in a response, asks for a new login. Returns whether it does. */
+  renewLogin(error: RosterError): boolean {
+    const renewable = this.#endpoints.login.renewable(error, this.#token);
+    if (renewable) this.restart();
+    return renewable;
+  }
+
   /** Sends on the current stream. Returns false if there is none: `opened` will be called. */
   send(request: Req): boolean {
     if (this.#stream === undefined) return false;
@@ -77,6 +86,7 @@ export class LastingStream<Req extends object, Res extends object> {
   async #once(signal: AbortSignal, backoff: Backoff): Promise<RosterError> {
     try {
       const endpoint = await this.#endpoints.connected(Date.now() + CONNECT_MS, signal);
+      const { token } = this.#endpoints.login;
       const stream = endpoint.stream(this.#method, this.#options);
       const ended = new Promise<RosterError>((resolve) => {
         stream.on('error', (error: Error) => resolve(endpoint.errorOf(error)));
@@ -90,12 +100,13 @@ export class LastingStream<Req extends object, Res extends object> {
       const forget = onAbort(signal, () => stream.cancel());
       if (!signal.aborted) {
         this.#stream = stream;
+        this.#token = token;
         this.#owner.opened();
       }
       const error = await ended;
       forget();
       // If the token expired in the meantime, the next attempt gets a new one.
-      if (this.#endpoints.login.renewable(error)) {
+      if (this.#endpoints.login.renewable(error, token)) {
         return otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: ${error.message}`, { cause: error });
       }
       this.#endpoints.failed(endpoint);

@@ -70,15 +70,22 @@ export class Login {
     this.#done = true;
   }
 
-  /** Whether `error` concerns a token that a new login may replace. If so, the token is dropped. */
-  renewable(error: RosterError): boolean {
-    if (this.#user === undefined || !this.#done) return false;
-    if (error.code !== 'InvalidAuthToken' && error.code !== 'AuthOldRevision') return false;
-    this.#token = undefined;
-    this.#done = false;
+  /**
+   * Whether a new login may help against `error`, the answer to a request with the token `sent`. If so, that token is
+   * dropped, unless the answer to another request has already caused a new login.
+   */
+  renewable(error: unknown, sent: string | undefined): boolean {
+    if (this.#user === undefined || !(error instanceof RosterError) || !NEEDS_LOGIN.has(error.code)) return false;
+    if (sent === this.#token) {
+      this.#token = undefined;
+      this.#done = false;
+    }
     return true;
   }
 }
+
+/** The last is the answer to a request without a token, for example because auth was off at the time of the login. */
+const NEEDS_LOGIN: ReadonlySet<string | undefined> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
 
 const PASSING: ReadonlySet<number> = new Set([
   GrpcStatus.CANCELLED,

@@ -7,7 +7,6 @@ import { rpcs } from '../core/rpc/table.ts';
 import type { WatchRequest, WatchResponse } from '../core/wire/messages.ts';
 import type { EndpointSet } from './endpoint-set.ts';
 import { LastingStream } from './lasting-stream.ts';
-import type { Login } from './login.ts';
 import type { Watch, WatchHost } from './watch.ts';
 
 /** Limit on the watches of one client, because each uses memory of the server. */
@@ -26,7 +25,6 @@ const FINAL: ReadonlySet<number> = new Set([
 
 export class WatchHub implements WatchHost {
   readonly #stream: LastingStream<WatchRequest, WatchResponse>;
-  readonly #login: Login;
   readonly #watches = new Set<Watch>();
   /**
    * Watches requested on the current stream and not answered yet, in the order in which the server will answer.
@@ -38,7 +36,6 @@ export class WatchHub implements WatchHost {
   #open = false;
 
   constructor(endpoints: EndpointSet) {
-    this.#login = endpoints.login;
     this.#stream = new LastingStream(
       endpoints,
       rpcs.watch,
@@ -139,9 +136,7 @@ export class WatchHub implements WatchHost {
       GrpcStatus.UNAUTHENTICATED,
       cancel_reason.replace(/^rpc error: code = \w+ desc = /, ''),
     );
-    if (!this.#login.renewable(error)) return false;
-    this.#stream.restart();
-    return true;
+    return this.#stream.renewLogin(error);
   }
 
   #broken(error: RosterError): void {

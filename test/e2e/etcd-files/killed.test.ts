@@ -112,7 +112,7 @@ describe.skipIf(binary === undefined)('Roster on the directory of an etcd that w
       for await (const item of client.watch('live/', { prefix: true, signal: stop.signal })) {
         if (item.kind === 'events') watched.take(item.events);
       }
-    })();
+    })().catch((error) => watched.problems.push(String(error)));
     const ledger = new Ledger();
     const killed = new AbortController();
     const writers = Array.from({ length: WRITERS }, (_, i) => write(clientOf(etcd.endpoint), ledger, i, killed.signal));
@@ -137,7 +137,7 @@ describe.skipIf(binary === undefined)('Roster on the directory of an etcd that w
     expect(kept.lost.aborted).toBe(false);
     expect((await client.get('kept'))?.lease).toBe(kept.id);
     const { header } = await client.put('live/last', 'after etcd');
-    await expect.poll(() => watched.last, { timeout: 30_000 }).toBe(header!.revision);
+    await expect.poll(() => watched.problems[0] ?? watched.last, { timeout: 30_000 }).toBe(header!.revision);
     expect(watched.problems).toEqual([]);
     const live = ledger.acknowledged.filter(({ key }) => key.startsWith('live/'));
     expect(live.filter(({ key, value, revision: at }) => watched.seen.get(at) !== `${key}=${value}`)).toEqual([]);
