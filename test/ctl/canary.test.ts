@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { type Config, connect, type RosterClient } from '../../client/index.ts';
 import { temporaryFolders } from './folders.ts';
@@ -31,6 +31,8 @@ describe.each(stores)('a canary on %s', (_name, start) => {
       const [name, labels] = [`web-${i}`, { zone: i < 3 ? 'a' : 'b' }];
       programs.set(name, await client.config(P, { schema, instance: name, labels }));
     }
+    // The status is also good while some programs have not reported yet.
+    await vi.waitUntil(async () => (await status()).programs.length === programs.size, { timeout: 60_000 });
     await settled();
   });
   afterEach(async () => {
