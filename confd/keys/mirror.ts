@@ -13,12 +13,14 @@ import { valueText } from '../../text/byte-text.ts';
 import { Activity } from './activity.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
-import { inScope, mergeScopes, type ScopeRange } from './scope.ts';
+import { inScope, mergeScopes, rangesWith, type ScopeRange } from './scope.ts';
 import { StoreContact } from './store-contact.ts';
 import { StoredKeys, type Values } from './stored-keys.ts';
 
 /** Keys per page of a list. Reduced if a page is too large for one message. */
 export const LIST_PAGE_KEYS = 1_000;
+/** Limit on the ranges that are listed concurrently. */
+const LISTS_AT_ONCE = 16;
 /** With more keys, a warning says what they cost. The quota of the store is the only limit. */
 const MANY_KEYS = 500_000;
 /** Delay before a failed list or watch is retried; doubles from the minimum to the maximum. */
@@ -44,6 +46,13 @@ interface MirrorRange extends ScopeRange {
   readonly stop: AbortController;
 }
 
+function unloaded({ start, end, scopes }: ScopeRange): MirrorRange {
+  const stop = new AbortController();
+  return { start, end, scopes, frontier: 0, lastWrite: 0, count: 0, loaded: false, toldMany: false, stop };
+}
+
+const nameOf = ({ scopes }: ScopeRange): string => JSON.stringify(scopes);
+
 /** Returns the key as text, or undefined if it is not UTF-8. */
 function keyText(key: ByteString): string | undefined {
   const text = byteStringToUtf8(key);
@@ -62,6 +71,7 @@ export class Mirror implements KeySource {
   readonly #activity = new Activity();
   readonly #stopped = new AbortController();
   readonly #work = new Set<Promise<void>>();
+  /** In key order. */
   #ranges: MirrorRange[] = [];
 
   /**
@@ -87,24 +97,12 @@ export class Mirror implements KeySource {
 
   /** Sets the scopes to load. Unchanged ranges stay loaded; keys outside all scopes are dropped. */
   setScopes(scopes: Iterable<string>): void {
-    const wanted = mergeScopes(scopes);
-    const same = (a: ScopeRange, b: ScopeRange) =>
-      a.start === b.start && a.end === b.end && a.scopes.join('\0') === b.scopes.join('\0');
-    const kept = this.#ranges.filter((range) => wanted.some((other) => same(range, other)));
-    const added = wanted
-      .filter((range) => !kept.some((other) => same(range, other)))
-      .map((range) => ({
-        ...range,
-        frontier: 0,
-        lastWrite: 0,
-        count: 0,
-        loaded: false,
-        toldMany: false,
-        stop: new AbortController(),
-      }));
-    const gone = this.#ranges.filter((range) => !kept.includes(range));
+    const before = new Map(this.#ranges.map((range) => [nameOf(range), range]));
+    this.#ranges = mergeScopes(scopes).map((range) => before.get(nameOf(range)) ?? unloaded(range));
+    // Ranges that are kept leave the map.
+    const added = this.#ranges.filter((range) => !before.delete(nameOf(range)));
+    const gone = [...before.values()];
     for (const range of gone) range.stop.abort();
-    this.#ranges = [...kept, ...added];
     const dropped: Change[] = [];
     for (const scope of gone.flatMap((range) => range.scopes)) {
       for (const key of this.#stored.under(scope)) {
@@ -187,13 +185,11 @@ export class Mirror implements KeySource {
   }
 
   #rangeOf(key: string): MirrorRange | undefined {
-    return this.#ranges.find((range) => range.scopes.some((scope) => inScope(scope, key)));
+    return rangesWith(this.#ranges, key).find((range) => range.scopes.some((scope) => inScope(scope, key)));
   }
 
   #rangesOf(scopes: readonly string[]): MirrorRange[] {
-    return this.#ranges.filter((range) =>
-      range.scopes.some((held) => scopes.some((scope) => inScope(held, scope) || inScope(scope, held))),
-    );
+    return [...new Set(scopes.flatMap((scope) => rangesWith(this.#ranges, scope)))];
   }
 
   /** Lists new ranges at one revision, retrying until it succeeds, and then follows each of them. */
@@ -295,10 +291,13 @@ export class Mirror implements KeySource {
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     let revision = 0;
     const lists: KeyValue[][] = [];
-    for (const range of ranges) {
-      const list = await this.#pages(range, revision, signal);
-      revision = list.revision;
-      lists.push(list.kvs);
+    while (lists.length < ranges.length) {
+      // The first list chooses the revision for the others.
+      const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : LISTS_AT_ONCE));
+      for (const list of await Promise.all(next.map((range) => this.#pages(range, revision, signal)))) {
+        revision = list.revision;
+        lists.push(list.kvs);
+      }
     }
     const changes: Change[] = [];
     ranges.forEach((range, index) => {

@@ -46,9 +46,9 @@ function rangeOf(scope: string): { start: ByteString; end: ByteString } {
  * ranges are merged.
  */
 export function mergeScopes(scopes: Iterable<string>): ScopeRange[] {
-  const all = [...new Set(scopes)];
-  const outer = all.filter((scope) => !all.some((other) => other !== scope && inScope(other, scope)));
-  const ranges = outer
+  const all = new Set(scopes);
+  const ranges = [...all]
+    .filter((scope) => !isInsideAny(scope, all))
     .map((scope) => ({ ...rangeOf(scope), scopes: [scope] }))
     .sort((a, b) => (a.start < b.start ? -1 : 1));
   const merged: { start: ByteString; end: ByteString; scopes: string[] }[] = [];
@@ -60,4 +60,27 @@ export function mergeScopes(scopes: Iterable<string>): ScopeRange[] {
     } else merged.push(range);
   }
   return merged;
+}
+
+function isInsideAny(scope: string, others: ReadonlySet<string>): boolean {
+  for (let at = scope.indexOf('/'); at !== -1; at = scope.indexOf('/', at + 1)) {
+    if (others.has(scope.slice(0, at))) return true;
+  }
+  return false;
+}
+
+/** Returns those of `ranges` that have keys of `scope`. They must be in key order and must not overlap. */
+export function rangesWith<T extends ScopeRange>(ranges: readonly T[], scope: string): T[] {
+  const { start, end } = rangeOf(scope);
+  let first = 0;
+  for (let last = ranges.length; first < last; ) {
+    const middle = (first + last) >>> 1;
+    if (ranges[middle]!.end <= start) first = middle + 1;
+    else last = middle;
+  }
+  const found: T[] = [];
+  for (let at = first; at < ranges.length && ranges[at]!.start < end; at++) {
+    if (ranges[at]!.scopes.some((held) => inScope(held, scope) || inScope(scope, held))) found.push(ranges[at]!);
+  }
+  return found;
 }

@@ -26,6 +26,7 @@ import {
   watchFolders,
 } from '../resources/conf-folder.ts';
 import type { Resource } from '../resources/template-resource.ts';
+import { StaleStages } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
 import { withFileErrors } from './publication.ts';
@@ -107,6 +108,7 @@ export class Renderer {
   readonly #groups = new Map<string, ReloadGroup>();
   readonly #applySlots = new Slots(APPLY_CONCURRENCY_MAX);
   readonly #reloadSlots = new Slots(RELOAD_CONCURRENCY_MAX);
+  readonly #staleStages = new StaleStages();
   readonly #children: SupervisedChildren;
   #definitionErrors: readonly { file: string; message: string }[] = [];
   #warnings: readonly FolderWarning[] = [];
@@ -193,8 +195,8 @@ export class Renderer {
   }
 
   async #firstRenders(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted && this.status().some(({ state }) => state === 'waiting'))
-      await sleep(READY_CHECK_MS, signal);
+    const isWaiting = ({ set }: { set: ResourceSet }) => set.status().some(({ state }) => state === 'waiting');
+    while (!signal.aborted && [...this.#sets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
   }
 
@@ -365,9 +367,9 @@ export class Renderer {
     this.#publish();
     if (!mirror.watching) return;
     // Start new members of a group together, so that they share one reload.
-    for (const group of new Set(added.map((entry) => entry.group))) {
-      group.runNow(added.filter((entry) => entry.group === group).map((entry) => entry.set));
-    }
+    const starting = new Map(added.map(({ group }): [ReloadGroup, ResourceSet[]] => [group, []]));
+    for (const { group, set } of added) starting.get(group)!.push(set);
+    for (const [group, members] of starting) group.runNow(members);
   }
 
   #closeLater(closed: Promise<void>): void {
@@ -399,6 +401,7 @@ export class Renderer {
       keyFile: this.#options.keyFile,
       hasSecrets: this.#options.keyFile !== undefined,
       keepOutput: this.#options.publisher?.withOutput ?? false,
+      staleStages: this.#staleStages,
       hooks,
       print,
       ...(show === undefined ? {} : { show }),

@@ -11,6 +11,7 @@ import { checkFile, checkFormat } from './file-check.ts';
 import { guardContent, guardSize } from './guards.ts';
 import { maskedFile } from './masked-file.ts';
 import { dropPrevious, hasPrevious, keepBackup, keepPrevious, readPrevious, restorePrevious } from './previous.ts';
+import type { StaleStages } from './stale-stages.ts';
 import {
   clearPending,
   createFolder,
@@ -18,7 +19,6 @@ import {
   inspectTarget,
   markPending,
   realTarget,
-  removeStaleStages,
   removeTarget,
   stageFile,
   swapTarget,
@@ -49,6 +49,7 @@ export interface FileSettings extends Secrecy {
   keepStageFile: boolean;
   /** Keeps the beginning of each output in memory, for `--publish output`. */
   keepOutput: boolean;
+  staleStages: StaleStages;
   log: Logger;
   /** Prints the diff of --noop. */
   print(text: string): void;
@@ -105,7 +106,7 @@ export class TargetFile {
     const place = { dest: await realTarget(this.#resource.dest), mode, uid, gid };
     this.#dest = place.dest;
     if (!this.#cleaned && !noop) {
-      await removeStaleStages(place.dest, Date.now());
+      await this.#settings.staleStages.remove(place.dest, Date.now());
       this.#cleaned = true;
     }
     const current = await inspectTarget(place, content);

@@ -8,14 +8,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { constants as fsConstants } from 'node:fs';
-import { type FileHandle, lstat, mkdir, open, readdir, readlink, rename, rm, unlink } from 'node:fs/promises';
+import { type FileHandle, lstat, mkdir, open, readlink, rename, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { TemplateResource } from '../resources/template-resource.ts';
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_RDONLY, O_WRONLY } = fsConstants;
-
-/** A stage file older than this does not belong to a running check: the process that wrote it was killed. */
-export const STALE_STAGE_MS = 10 * 60_000;
 
 /** Path, mode and owner of a target. If undefined, mode and owner of the existing file are kept. */
 export type TargetPlace = Pick<TemplateResource, 'dest' | 'mode' | 'uid' | 'gid'>;
@@ -215,22 +212,6 @@ export async function markPending(dest: string): Promise<void> {
 /** Removes the marker for a pending reload. */
 export async function clearPending(dest: string): Promise<void> {
   await rm(markerPath(dest), { force: true });
-}
-
-/** Removes old stage files that a killed process has left beside the target. */
-export async function removeStaleStages(dest: string, nowMs: number): Promise<void> {
-  const folder = dirname(dest);
-  const lead = `.${basename(dest)}.`;
-  const names = await readdir(folder).catch((error: unknown) => {
-    if (codeOf(error) === 'ENOENT') return [];
-    throw error;
-  });
-  for (const name of names) {
-    if (!name.startsWith(lead) || !/^[0-9a-f]{16}$/.test(name.slice(lead.length))) continue;
-    const path = join(folder, name);
-    const stat = await lstat(path);
-    if (stat.isFile() && nowMs - stat.mtimeMs > STALE_STAGE_MS) await rm(path, { force: true });
-  }
 }
 
 export async function dropStage(staged: string): Promise<void> {

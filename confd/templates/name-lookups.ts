@@ -15,11 +15,13 @@ export interface NameResolver {
 
 /** Uses the resolver of the system. Service records come from the DNS servers that it is configured with. */
 export function systemResolver(): NameResolver {
-  const dns = new Resolver({ timeout: LOOKUP_TIMEOUT_MS / 2, tries: 2 });
+  // Made at the first lookup, because it reads the system's configuration, and few templates need it.
+  let resolver: Resolver | undefined;
+  const dns = () => (resolver ??= new Resolver({ timeout: LOOKUP_TIMEOUT_MS / 2, tries: 2 }));
   return {
     addresses: async (name) => [...new Set((await lookup(name, { all: true })).map(({ address }) => address))],
     services: async (name) =>
-      (await dns.resolveSrv(name)).map(({ name: target, port, priority, weight }) => ({
+      (await dns().resolveSrv(name)).map(({ name: target, port, priority, weight }) => ({
         target: target.endsWith('.') ? target : `${target}.`,
         port,
         priority,

@@ -13,15 +13,8 @@ import { loadResources } from '../../confd/resources/conf-folder.ts';
 import { parseDurationMs, parseWait } from '../../confd/resources/duration.ts';
 import { parseResources, ResourceError } from '../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../confd/targets/diff.ts';
-import {
-  clearPending,
-  inspectTarget,
-  markPending,
-  removeStaleStages,
-  STALE_STAGE_MS,
-  stageFile,
-  swapTarget,
-} from '../../confd/targets/target.ts';
+import { STALE_STAGE_MS, StaleStages } from '../../confd/targets/stale-stages.ts';
+import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../confd/targets/target.ts';
 import { TemplateCache } from '../../confd/templates/template-cache.ts';
 import { OUTPUT_BYTES_MAX, runCommand } from '../../host/command.ts';
 
@@ -467,8 +460,23 @@ describe('the target', () => {
       await writeFile(join(folder, name), '');
       if (name !== '.out.fedcba9876543210') await utimes(join(folder, name), old, old);
     }
-    await removeStaleStages(dest, Date.now());
+    await new StaleStages().remove(dest, Date.now());
     expect((await readdir(folder)).sort()).toEqual(['.out.fedcba9876543210', '.out.notes', 'other']);
+  });
+
+  it('shares the listing of its folder with other targets, until a file that it lacks may be stale', async () => {
+    const stale = new StaleStages();
+    const startMs = Date.now();
+    const stage = (name: string) => writeFile(join(folder, `.${name}.0123456789abcdef`), '');
+    await stage('gone');
+    await stale.remove(join(folder, 'a'), startMs);
+    await rm(join(folder, '.gone.0123456789abcdef'));
+    await stale.remove(join(folder, 'gone'), startMs);
+    await stage('a.b');
+    await stale.remove(join(folder, 'a'), startMs + 2 * STALE_STAGE_MS);
+    expect(await readdir(folder)).toEqual(['.a.b.0123456789abcdef']);
+    await stale.remove(join(folder, 'a.b'), startMs + 2 * STALE_STAGE_MS);
+    expect(await readdir(folder)).toEqual([]);
   });
 });
 

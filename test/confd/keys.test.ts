@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { DependencyIndex } from '../../confd/keys/dependency-index.ts';
 import { type Change, isCleanKey, KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
-import { effectivePrefix, inScope, mergeScopes, normalPath } from '../../confd/keys/scope.ts';
+import { effectivePrefix, inScope, mergeScopes, normalPath, rangesWith } from '../../confd/keys/scope.ts';
 import { textToBytes } from '../../text/byte-text.ts';
 import { compileGlob } from '../../text/glob.ts';
 import { cleanPath, compareText, sortText } from '../../text/go-path.ts';
@@ -180,6 +180,19 @@ describe('scopes', () => {
         const wanted = scopes.some((held) => inScope(held, name));
         expect(holding.some((range) => range.scopes.some((held) => inScope(held, name)))).toBe(wanted);
         for (const [i, range] of ranges.slice(1).entries()) expect(ranges[i]!.end <= range.start).toBe(true);
+      }),
+      { numRuns: 1_000 },
+    );
+  });
+
+  it('find the ranges that have their keys', () => {
+    fc.assert(
+      fc.property(fc.array(scope, { maxLength: 12 }), scope, (scopes, wanted) => {
+        const ranges = mergeScopes(scopes);
+        const isRelated = (held: string) => inScope(held, wanted) || inScope(wanted, held);
+        expect(rangesWith(ranges, wanted)).toEqual(ranges.filter((range) => range.scopes.some(isRelated)));
+        const outer = scopes.filter((one) => !scopes.some((other) => other !== one && inScope(other, one)));
+        expect(ranges.flatMap((range) => range.scopes).sort()).toEqual([...new Set(outer)].sort());
       }),
       { numRuns: 1_000 },
     );

@@ -54,6 +54,17 @@ describe('the mirror, on a real store', () => {
     expect(seen.map((change) => change.key)).toEqual(['/a/2', '/a/1', '/a']);
   });
 
+  it('lists many scopes at one revision, and keeps those that stay', async () => {
+    const scopes = Array.from({ length: 50 }, (_, i) => `/s${i}`);
+    const pairs = (names: string[]) => Object.fromEntries(names.map((scope) => [`${scope}/k`, scope]));
+    await Promise.all(scopes.map((scope) => client.put(`${scope}/k`, scope)));
+    begin(scopes.slice(0, 40));
+    expect(await loaded(scopes)).toEqual(pairs(scopes.slice(0, 40)));
+    mirror.setScopes(scopes.slice(20));
+    expect(mirror.revisionOf(scopes.slice(20, 40))).toBeGreaterThan(0);
+    expect(await loaded(scopes)).toEqual(pairs(scopes.slice(20)));
+  });
+
   it('ignores keys that only start with the same characters', async () => {
     begin(['/foo']);
     await loaded(['/foo']);

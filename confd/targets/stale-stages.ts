@@ -1,0 +1,59 @@
+/** Removes the stage files (target.ts) that a killed process has left beside targets. */
+import { lstat, readdir, rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { codeOf } from './target.ts';
+
+/** A stage file older than this does not belong to a running check: the process that wrote it was killed. */
+export const STALE_STAGE_MS = 10 * 60_000;
+const STAGE_NAME = /^\.(.+)\.[0-9a-f]{16}$/s;
+
+interface Listing {
+  readonly atMs: number;
+  /** The names of stage files by the name of their target. */
+  readonly stages: Promise<ReadonlyMap<string, readonly string[]>>;
+}
+
+/**
+ * A folder may have thousands of targets, so they share its listing. That is good for {@link STALE_STAGE_MS}, because files
+ * that it lacks are not stale before then.
+ */
+export class StaleStages {
+  readonly #listings = new Map<string, Listing>();
+
+  async remove(dest: string, nowMs: number): Promise<void> {
+    const folder = dirname(dest);
+    for (const name of (await this.#stagesIn(folder, nowMs)).get(basename(dest)) ?? []) {
+      const path = join(folder, name);
+      const stat = await lstat(path).catch(unlessMissing);
+      if (stat?.isFile() && nowMs - stat.mtimeMs > STALE_STAGE_MS) await rm(path, { force: true });
+    }
+  }
+
+  #stagesIn(folder: string, nowMs: number): Listing['stages'] {
+    for (const [other, { atMs }] of this.#listings) {
+      if (nowMs - atMs < STALE_STAGE_MS) break;
+      this.#listings.delete(other);
+    }
+    const known = this.#listings.get(folder);
+    if (known !== undefined) return known.stages;
+    const stages = listStages(folder).catch((error: unknown) => {
+      this.#listings.delete(folder);
+      throw error;
+    });
+    this.#listings.set(folder, { atMs: nowMs, stages });
+    return stages;
+  }
+}
+
+async function listStages(folder: string): Listing['stages'] {
+  const stages = new Map<string, string[]>();
+  for (const name of (await readdir(folder).catch(unlessMissing)) ?? []) {
+    const [, target] = STAGE_NAME.exec(name) ?? [];
+    if (target !== undefined) stages.set(target, [...(stages.get(target) ?? []), name]);
+  }
+  return stages;
+}
+
+function unlessMissing(error: unknown): undefined {
+  if (codeOf(error) !== 'ENOENT') throw error;
+}
