@@ -1,11 +1,9 @@
 /** Consul, and Roster's agent with its store, ready for the same requests. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { steadyPort } from './ports.ts';
+import { startProgram, startRoster } from './programs.ts';
 import { startServers } from './servers.ts';
 
 const START_TIMEOUT_MS = 30_000;
@@ -36,30 +34,26 @@ export async function startConsul(program: string, connectionsMax: number): Prom
     ports: { http, serf_lan: lan, serf_wan: wan, server, dns: -1, grpc: -1 },
   };
   await writeFile(join(folder, 'consul.json'), JSON.stringify(settings));
-  const child = spawn(program, ['agent', '-config-file', join(folder, 'consul.json')], { stdio: 'ignore' });
+  const child = await startProgram(program, ['agent', '-config-file', join(folder, 'consul.json')], { quiet: true });
   const stop = async (): Promise<void> => {
-    await end(child);
+    await child.stop();
     await rm(folder, { recursive: true, force: true });
   };
-  return ready({ name: 'Consul', port: http, pids: { server: child.pid! }, stop });
+  return ready({ name: 'Consul', port: http, pids: { server: child.pid }, stop });
 }
 
 export async function startAgent(): Promise<Side> {
   const servers = await startServers('roster', 1);
   const store = servers.members[0]!;
   const port = await steadyPort();
-  const main = fileURLToPath(new URL('../server/main.js', import.meta.url));
   const flags = ['--no-docker', '--hostname', 'bench', '--ip', HOST, '--allow-loopback', '--layout', 'json'];
   const place = ['--endpoints', `${HOST}:${store.port}`, '--api', `${HOST}:${port}`, '--log-level', 'error'];
-  const profile = (process.env.ROSTER_BENCH_NODE_FLAGS ?? '').split(' ').filter((flag) => flag !== '');
-  const child = spawn(process.execPath, [...profile, main, 'registrator', ...flags, ...place], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  });
+  const child = await startRoster(['registrator', ...flags, ...place]);
   const stop = async (): Promise<void> => {
-    await end(child);
+    await child.stop();
     await servers.stop();
   };
-  return ready({ name: 'Roster', port, pids: { agent: child.pid!, store: store.pid }, stop });
+  return ready({ name: 'Roster', port, pids: { agent: child.pid, store: store.pid }, stop });
 }
 
 async function ready(side: Side): Promise<Side> {
@@ -73,11 +67,4 @@ async function ready(side: Side): Promise<Side> {
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-}
-
-async function end(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
-  const gone = once(child, 'exit');
-  child.kill('SIGTERM');
-  await gone;
 }

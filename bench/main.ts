@@ -1,4 +1,6 @@
 /** `npm run bench -- NAME [options]`: benchmarks of Roster beside etcd, on the same machine. */
+import { benchRegistrators } from './agents/registrators.ts';
+import { benchRenderers } from './agents/renderers.ts';
 import { benchBigRead } from './big-read.ts';
 import { benchCatchup } from './catchup.ts';
 import { benchChildren } from './children.ts';
@@ -34,6 +36,8 @@ const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   xds: benchXds,
   snapshots: benchSnapshots,
   render: benchRender,
+  renderers: benchRenderers,
+  registrators: benchRegistrators,
   haproxy: benchHaproxy,
   releases: benchReleases,
   start: benchStart,

@@ -8,10 +8,10 @@ import { watch } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { rpcs } from '../core/rpc/table.ts';
 import { steadyPort } from './ports.ts';
 import { cpuSecondsOf, memoryOf } from './proc.ts';
+import { ROSTER_MAIN } from './programs.ts';
 import { type ClusterUnderTest, startServers } from './servers.ts';
 
 /** Limit on the time until the renderer is ready, or until a change is in its file. */
@@ -20,7 +20,6 @@ const POLL_MS = 10;
 /** Puts in one transaction while the store is filled. */
 const TXN_PUTS = 100;
 
-const MAIN = fileURLToPath(new URL('../server/main.js', import.meta.url));
 const running = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
@@ -97,7 +96,7 @@ export class RenderSetup {
     keys,
     templates,
     flags = [],
-    main = MAIN,
+    main = ROSTER_MAIN,
     fields: more = {},
   }: RenderOptions): Promise<RenderSetup> {
     const store = await startServers('roster', 1);

@@ -7,14 +7,13 @@ import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { etcdBinary } from './etcd-binary.ts';
 import type { LoopDelay } from './loop-probe.ts';
 import { steadyPort } from './ports.ts';
+import { profilingFlags, ROSTER_MAIN } from './programs.ts';
 
 const START_TIMEOUT_MS = 120_000;
 const LOG_FLAGS = ['--log-level', 'error'];
-const OWN_MAIN = fileURLToPath(new URL('../server/main.js', import.meta.url));
 
 /** `etcd`: the binary of etcd-binary.ts. `roster`: this build. `before`: another built checkout. */
 export type ServerName = 'etcd' | 'roster' | 'before';
@@ -33,7 +32,7 @@ export class MemberUnderTest {
   #gone: Promise<void> = Promise.resolve();
 
   /** `main` is the compiled program, unless the server is etcd. */
-  constructor(server: ServerName, port: number, dataDir: string, flags: readonly string[], main = OWN_MAIN) {
+  constructor(server: ServerName, port: number, dataDir: string, flags: readonly string[], main = ROSTER_MAIN) {
     this.#main = main;
     this.#server = server;
     this.port = port;
@@ -135,7 +134,7 @@ export async function startServers(
     const flags = [...extra, '--name', `node${i}`, '--data-dir', memberDir, '--initial-cluster', initial];
     flags.push('--listen-client-urls', url(client), '--advertise-client-urls', url(client));
     flags.push('--listen-peer-urls', url(peer), '--initial-advertise-peer-urls', url(peer));
-    const main = checkout === undefined ? OWN_MAIN : join(resolve(checkout), 'dist/server/main.js');
+    const main = checkout === undefined ? ROSTER_MAIN : join(resolve(checkout), 'dist/server/main.js');
     return new MemberUnderTest(name, client, memberDir, flags, main);
   });
   const stop = async (): Promise<void> => {
@@ -154,10 +153,8 @@ export async function startServers(
   return { name, members, stop };
 }
 
-/** `ROSTER_BENCH_NODE_FLAGS="--cpu-prof"` profiles the server. */
 function nodeFlags(): string[] {
-  const profiling = (process.env.ROSTER_BENCH_NODE_FLAGS ?? '').split(' ').filter((flag) => flag !== '');
-  return ['--import', new URL('./loop-probe.js', import.meta.url).href, ...profiling];
+  return ['--import', new URL('./loop-probe.js', import.meta.url).href, ...profilingFlags()];
 }
 
 const running = new Set<ChildProcess>();

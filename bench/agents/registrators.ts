@@ -1,0 +1,158 @@
+/**
+ * `npm run bench -- registrators`: Roster's registrator beside gliderlabs/registrator. Both get the same flags, and follow
+ * the same containers at the same time, under different prefixes of one store.
+ */
+import { parseArgs } from 'node:util';
+import { Client } from '../../client/index.ts';
+import { sleep } from '../../host/wait.ts';
+import { Histogram } from '../histogram.ts';
+import { cpuSecondsOf, memoryOf } from '../proc.ts';
+import { type Program, startProgram, startRoster } from '../programs.ts';
+import { short, table } from '../report/tables.ts';
+import { startServers } from '../servers.ts';
+import { Containers } from './containers.ts';
+import { until } from './until.ts';
+
+const help = `npm run bench -- registrators --docker SOCKET [options]
+  --docker SOCKET      path of the socket of an engine on this machine, without other containers
+  --image busybox      an image that the engine has, with /bin/busybox
+  --registrator PATH   also measure this gliderlabs/registrator
+  --containers 500     containers that are started, one after the other, and removed at the end
+  --seconds 30         duration of the measurement without changes`;
+
+const FLAGS = ['-ip', '10.0.0.7', '-ttl', '30', '-ttl-refresh', '10'];
+const PROGRESS_EVERY = 100;
+
+interface Side {
+  readonly name: string;
+  start(args: readonly string[]): Promise<Program>;
+}
+
+/** A running agent, and what it has written. */
+interface Agent extends Program {
+  /** When each service was first seen in the store, in milliseconds since 1970. */
+  readonly seenAtMs: ReadonlyMap<string, number>;
+  readonly writes: { count: number };
+}
+
+export async function benchRegistrators(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      docker: { type: 'string' },
+      image: { type: 'string', default: 'busybox' },
+      registrator: { type: 'string' },
+      containers: { type: 'string', default: '500' },
+      seconds: { type: 'string', default: '30' },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return console.log(help);
+  if (values.docker === undefined) throw new Error(`--docker is missing\n${help}`);
+  const sides = sidesOf(values.docker, values.registrator);
+  const count = Number(values.containers);
+  const containers = await Containers.on(values.docker, values.image);
+  const ends = [() => containers.close()];
+  try {
+    const store = await startServers('roster', 1);
+    ends.push(store.stop);
+    const start = async (side: Side): Promise<Agent> => {
+      const agent = await startAgent(side, `127.0.0.1:${store.members[0]!.port}`, `/agent${ends.length}/`);
+      ends.push(agent.stop);
+      return agent;
+    };
+    const agents: Agent[] = [];
+    for (const side of sides) agents.push(await start(side));
+    const rows = [...(await starting(agents, containers, count)), ...(await idle(agents, Number(values.seconds)))];
+    for (const agent of agents) await agent.stop();
+    const seconds: number[] = [];
+    for (const side of sides) {
+      const startedMs = performance.now();
+      const agent = await start(side);
+      await until(`the keys of ${side.name}`, () => agent.seenAtMs.size === count);
+      seconds.push((performance.now() - startedMs) / 1000);
+      await agent.stop();
+    }
+    rows.push(['start of the agent to all keys, s', ...seconds.map(short)]);
+    console.log(`\n${table([`${count} containers`, ...sides.map(({ name }) => name)], rows, [1, 2])}`);
+  } finally {
+    for (const end of ends.reverse()) await end();
+  }
+}
+
+function sidesOf(socketPath: string, registrator: string | undefined): Side[] {
+  const env = { DOCKER_HOST: `unix://${socketPath}`, GL_DISABLE_VERSION_CHECK: '1' };
+  // Both log every registration.
+  const options = { env, quiet: true };
+  const roster: Side = { name: 'Roster', start: (args) => startRoster(['registrator', ...args], options) };
+  if (registrator === undefined) return [roster];
+  return [roster, { name: 'registrator', start: (args) => startProgram(registrator, args, options) }];
+}
+
+async function startAgent(side: Side, endpoint: string, prefix: string): Promise<Agent> {
+  const client = new Client({ endpoints: [endpoint] });
+  const seenAtMs = new Map<string, number>();
+  const writes = { count: 0 };
+  const program = await side.start([...FLAGS, `etcd://${endpoint}${prefix.slice(0, -1)}`]);
+  const watching = (async () => {
+    for await (const item of client.watch(prefix, { prefix: true, start_revision: 1 })) {
+      if (item.kind !== 'events') continue;
+      writes.count += item.events.length;
+      for (const { kv } of item.events) {
+        const [, service] = /^([^/]+)\/./.exec(kv.key.slice(prefix.length)) ?? [];
+        if (service === undefined || seenAtMs.has(service)) continue;
+        seenAtMs.set(service, performance.timeOrigin + performance.now());
+      }
+    }
+  })();
+  const stop = async (): Promise<void> => {
+    client.close();
+    await Promise.all([watching, program.stop()]);
+  };
+  return { pid: program.pid, stop, seenAtMs, writes };
+}
+
+/** Runs `work`, and returns the processor time that each agent has used meanwhile, in milliseconds. */
+async function cpuMsDuring(agents: readonly Agent[], work: () => Promise<void>): Promise<number[]> {
+  const read = () => Promise.all(agents.map(({ pid }) => cpuSecondsOf(pid)));
+  const before = await read();
+  await work();
+  return (await read()).map((seconds, i) => (seconds - before[i]!) * 1000);
+}
+
+async function starting(agents: readonly Agent[], containers: Containers, count: number): Promise<string[][]> {
+  const names = Array.from({ length: count }, (_, i) => `roster-bench-${i}`);
+  const register = async (name: string): Promise<void> => {
+    await containers.start(name);
+    await until(`the keys of ${name}`, () => agents.every(({ seenAtMs }) => seenAtMs.has(name)));
+  };
+  // The first one waits for the start of the agents, and does not count.
+  await register(names.shift()!);
+  const cpuMs = await cpuMsDuring(agents, async () => {
+    for (const [i, name] of names.entries()) {
+      if (i % PROGRESS_EVERY === 0) console.log(`${i} of ${count} containers`);
+      await register(name);
+    }
+  });
+  const delays = agents.map(({ seenAtMs }) => {
+    const times = new Histogram();
+    for (const name of names) times.record(seenAtMs.get(name)! - containers.startedAtMs.get(name)!);
+    return `${short(times.percentile(0.5))} / ${short(times.percentile(0.99))}`;
+  });
+  return [
+    ['start of a container to its key, p50 / p99, ms', ...delays],
+    ['CPU for each container, ms', ...cpuMs.map((ms) => short(ms / names.length))],
+  ];
+}
+
+async function idle(agents: readonly Agent[], seconds: number): Promise<string[][]> {
+  console.log(`${seconds} s without a change`);
+  const before = agents.map(({ writes }) => writes.count);
+  const cpuMs = await cpuMsDuring(agents, () => sleep(seconds * 1000));
+  const memory = await Promise.all(agents.map(({ pid }) => memoryOf(pid)));
+  return [
+    ['idle: % of a core', ...cpuMs.map((ms) => short(ms / seconds / 10))],
+    ['idle: writes a second', ...agents.map(({ writes }, i) => short((writes.count - before[i]!) / seconds))],
+    ['idle: MiB', ...memory.map(({ residentBytes }) => short(residentBytes / 2 ** 20))],
+  ];
+}

@@ -1,0 +1,115 @@
+/** The renderers that `npm run bench -- renderers` compares. Each writes one file for each service, from its own keys. */
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Client } from '../../client/index.ts';
+import { startConsul } from '../consul-sides.ts';
+import { type Program, startProgram, startRoster } from '../programs.ts';
+import { startServers } from '../servers.ts';
+
+export interface KeyStore {
+  /** `host:port`. */
+  readonly endpoint: string;
+  /** Writes up to 64 pairs together. Keys begin with a slash. */
+  put(pairs: readonly (readonly [string, string])[]): Promise<void>;
+  stop(): Promise<void>;
+}
+
+export interface RendererSide {
+  readonly name: string;
+  startStore(): Promise<KeyStore>;
+  /**
+   * Writes the configuration into `folder`, for a file in `out` with the values below /svc/NAME/ of each service. If
+   * `isShared`, resource files request all of /svc.
+   */
+  configure(folder: string, out: string, services: readonly string[], isShared: boolean): Promise<void>;
+  start(folder: string, endpoint: string): Promise<Program>;
+}
+
+/** One connection for each template, and some for the puts. */
+const CONSUL_CONNECTIONS_MAX = 100_000;
+
+export function rosterSide(flags: readonly string[]): RendererSide {
+  return {
+    name: ['Roster', ...flags].join(' '),
+    startStore: startRosterStore,
+    configure: writeConfdFolder,
+    start: (folder, endpoint) => startRoster(['confd', ...confdFlags(folder, endpoint), ...flags]),
+  };
+}
+
+export function confdSide(program: string): RendererSide {
+  return {
+    name: 'confd',
+    startStore: startRosterStore,
+    configure: writeConfdFolder,
+    start: (folder, endpoint) => startProgram(program, confdFlags(folder, endpoint)),
+  };
+}
+
+export function consulTemplateSide(program: string, consul: string): RendererSide {
+  return {
+    name: 'consul-template',
+    startStore: () => startConsulStore(consul),
+    async configure(folder, out, services) {
+      const template = services.map((service) => ({
+        contents: `{{range ls "svc/${service}"}}server {{.Value}};\n{{end}}`,
+        destination: join(out, service),
+      }));
+      await writeFile(join(folder, 'config.json'), JSON.stringify({ template }));
+    },
+    start: (folder, endpoint) =>
+      startProgram(program, ['-config', join(folder, 'config.json'), '-consul-addr', endpoint, '-log-level', 'err']),
+  };
+}
+
+function confdFlags(folder: string, endpoint: string): string[] {
+  return ['-watch', '-backend', 'etcdv3', '-confdir', folder, '-node', `http://${endpoint}`, '-log-level', 'error'];
+}
+
+async function writeConfdFolder(
+  folder: string,
+  out: string,
+  services: readonly string[],
+  isShared: boolean,
+): Promise<void> {
+  for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+  for (const service of services) {
+    const template = `{{range getvs "/svc/${service}/*"}}server {{.}};\n{{end}}`;
+    await writeFile(join(folder, 'templates', `${service}.tmpl`), template);
+    const dest = JSON.stringify(join(out, service));
+    const scope = isShared ? '/svc' : `/svc/${service}`;
+    const resource = `[template]\nsrc = "${service}.tmpl"\ndest = ${dest}\nkeys = ["${scope}"]\n`;
+    await writeFile(join(folder, 'conf.d', `${service}.toml`), resource);
+  }
+}
+
+async function startRosterStore(): Promise<KeyStore> {
+  const servers = await startServers('roster', 1);
+  const endpoint = `127.0.0.1:${servers.members[0]!.port}`;
+  const client = new Client({ endpoints: [endpoint] });
+  return {
+    endpoint,
+    async put(pairs) {
+      await Promise.all(pairs.map(([key, value]) => client.put(key, value)));
+    },
+    stop() {
+      client.close();
+      return servers.stop();
+    },
+  };
+}
+
+async function startConsulStore(program: string): Promise<KeyStore> {
+  const { port, stop } = await startConsul(program, CONSUL_CONNECTIONS_MAX);
+  const endpoint = `127.0.0.1:${port}`;
+  return {
+    endpoint,
+    async put(pairs) {
+      const sets = pairs.map(([key, value]) => ({ KV: { Verb: 'set', Key: key.slice(1), Value: btoa(value) } }));
+      const response = await fetch(`http://${endpoint}/v1/txn`, { method: 'PUT', body: JSON.stringify(sets) });
+      const text = await response.text();
+      if (!response.ok) throw new Error(`Consul refused a put: ${text}`);
+    },
+    stop,
+  };
+}

@@ -1,0 +1,140 @@
+/** `npm run bench -- renderers`: Roster's renderer beside confd and consul-template, with few and with many templates. */
+import { readFileSync, watch } from 'node:fs';
+import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { sleep } from '../../host/wait.ts';
+import { median } from '../histogram.ts';
+import { cpuSecondsOf, memoryOf } from '../proc.ts';
+import { short, table } from '../report/tables.ts';
+import { confdSide, consulTemplateSide, type KeyStore, type RendererSide, rosterSide } from './renderer-sides.ts';
+import { PATIENCE_MS, until } from './until.ts';
+
+const help = `npm run bench -- renderers [options]
+  --confd PATH             also measure this confd, on the same store
+  --consul-template PATH   also measure this consul-template, on a Consul
+  --consul consul          the Consul for it
+  --templates 1,100,5000   numbers of templates; each reads ten keys of its own
+  --shared                 each resource file requests the keys of all templates, by their common prefix
+  --changes 40             changes for each row, unless they take more than 20 s`;
+
+const KEYS_PER_SERVICE = 10;
+const PUTS_TOGETHER = 60;
+const WARM_UP_CHANGES = 3;
+const CHANGES_MS_MAX = 20_000;
+/** Longer than the 100 ms that consul-template leaves between two answers for the same keys. */
+const PAUSE_MS = 200;
+const HEAD = ['templates', 'renderer', 'start to all files, s', 'change to file, ms', 'CPU per change, ms', 'MiB'];
+
+export async function benchRenderers(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      confd: { type: 'string' },
+      'consul-template': { type: 'string' },
+      consul: { type: 'string', default: 'consul' },
+      templates: { type: 'string', default: '1,100,5000' },
+      shared: { type: 'boolean', default: false },
+      changes: { type: 'string', default: '40' },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return console.log(help);
+  const { confd, 'consul-template': consulTemplate } = values;
+  const sides = [rosterSide([]), rosterSide(['--wait', '0'])];
+  if (confd !== undefined) sides.push(confdSide(confd));
+  if (consulTemplate !== undefined) sides.push(consulTemplateSide(consulTemplate, values.consul));
+  const rows: string[][] = [];
+  for (const count of values.templates.split(',').map(Number)) {
+    for (const side of sides) {
+      const figures = await measure(side, count, Number(values.changes), values.shared);
+      rows.push([count.toLocaleString('en'), side.name, ...figures.map(short)]);
+      console.log(rows.at(-1)!.join('  '));
+    }
+  }
+  console.log(`\n${table(HEAD, rows, [0, 2, 3, 4, 5])}`);
+}
+
+/** Returns the figures of one row. */
+async function measure(side: RendererSide, templates: number, changes: number, isShared: boolean): Promise<number[]> {
+  // Names of equal length, because confd would read /svc/s10 for /svc/s1 as well.
+  const services = Array.from({ length: templates }, (_, i) => `s${String(i).padStart(6, '0')}`);
+  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-renderers-'));
+  const ends = [() => rm(folder, { recursive: true, force: true })];
+  try {
+    const out = join(folder, 'out');
+    await mkdir(out);
+    await side.configure(folder, out, services, isShared);
+    const store = await side.startStore();
+    ends.push(store.stop);
+    await fill(store, services);
+
+    const startedMs = performance.now();
+    const { pid, stop } = await side.start(folder, store.endpoint);
+    ends.push(stop);
+    await allWritten(side.name, out, services);
+    const startSeconds = (performance.now() - startedMs) / 1000;
+
+    const change = async (n: number): Promise<number> => {
+      const ms = await changeToFileMs(store, out, services[n % templates]!, `10.9.0.1:${n}`);
+      await idle(pid);
+      return ms;
+    };
+    await idle(pid);
+    for (let n = 0; n < WARM_UP_CHANGES; n++) await change(n);
+    const cpuBefore = await cpuSecondsOf(pid);
+    const times: number[] = [];
+    for (const endMs = performance.now() + CHANGES_MS_MAX; times.length < changes && performance.now() < endMs; ) {
+      times.push(await change(WARM_UP_CHANGES + times.length));
+    }
+    const cpuMs = ((await cpuSecondsOf(pid)) - cpuBefore) * 1000;
+    return [startSeconds, median(times), cpuMs / times.length, (await memoryOf(pid)).residentBytes / 2 ** 20];
+  } finally {
+    for (const end of ends.reverse()) await end();
+  }
+}
+
+async function fill(store: KeyStore, services: readonly string[]): Promise<void> {
+  const pairs = services.flatMap((service) =>
+    Array.from({ length: KEYS_PER_SERVICE }, (_, i) => [`/svc/${service}/i${i}`, `10.0.0.${i}:8080`] as const),
+  );
+  for (let at = 0; at < pairs.length; at += PUTS_TOGETHER) await store.put(pairs.slice(at, at + PUTS_TOGETHER));
+}
+
+/** Lists the folder rarely if that is costly, to leave the processor to the renderer. */
+function allWritten(renderer: string, out: string, services: readonly string[]): Promise<void> {
+  return until(`the files of ${renderer}`, async () => {
+    await sleep(services.length / 50);
+    const files = new Set(await readdir(out));
+    return services.every((service) => files.has(service));
+  });
+}
+
+/** From sending the put until the file has the value. */
+async function changeToFileMs(store: KeyStore, out: string, service: string, value: string): Promise<number> {
+  const watcher = watch(out, { signal: AbortSignal.timeout(PATIENCE_MS) });
+  try {
+    const written = new Promise<number>((resolve, reject) => {
+      watcher.on('change', (_event, name) => {
+        const nowMs = performance.now();
+        if (name === service && readFileSync(join(out, service), 'utf8').includes(`${value};`)) resolve(nowMs);
+      });
+      watcher.on('error', reject).on('close', () => reject(new Error(`${value} did not reach the file ${service}`)));
+    });
+    const sentMs = performance.now();
+    const [writtenMs] = await Promise.all([written, store.put([[`/svc/${service}/i0`, value]])]);
+    return writtenMs - sentMs;
+  } finally {
+    watcher.close();
+  }
+}
+
+/** Waits until a process has stopped working, so that one change does not wait for the one before it. */
+function idle(pid: number): Promise<void> {
+  return until('an idle renderer', async () => {
+    const before = await cpuSecondsOf(pid);
+    await sleep(PAUSE_MS);
+    return ((await cpuSecondsOf(pid)) - before) * 1000 < PAUSE_MS / 4;
+  });
+}
