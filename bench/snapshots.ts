@@ -6,11 +6,11 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { fill } from './fill.ts';
 import { steadyPort } from './ports.ts';
 import { cpuSecondsOf, memoryOf } from './proc.ts';
+import { ROSTER_MAIN } from './programs.ts';
 import { MemberUnderTest, type ServerName, startServers } from './servers.ts';
 import { hashOf } from './status.ts';
 
@@ -94,7 +94,7 @@ async function save(name: ServerName, member: MemberUnderTest, file: string): Pr
 
 async function status(file: string): Promise<void> {
   tell('  etcdctl snapshot status', await run('etcdctl', ['snapshot', 'status', file]));
-  tell('  roster snapshot status', await run(process.execPath, [rosterMain(), 'snapshot', 'status', file]));
+  tell('  roster snapshot status', await run(process.execPath, [ROSTER_MAIN, 'snapshot', 'status', file]));
 }
 
 /** Restores `file` to a new data directory and starts a member on it. */
@@ -106,7 +106,7 @@ async function restored(name: ServerName, folder: string, file: string): Promise
     peer!,
   ]);
   const command = ['snapshot', 'restore', file, ...member];
-  const cost = await (name === 'etcd' ? run('etcdctl', command) : run(process.execPath, [rosterMain(), ...command]));
+  const cost = await (name === 'etcd' ? run('etcdctl', command) : run(process.execPath, [ROSTER_MAIN, ...command]));
   tell(`${name}: snapshot restore`, cost);
   const flags = ['--listen-client-urls', client!, '--advertise-client-urls', client!, '--listen-peer-urls', peer!];
   const port = Number(new URL(client!).port);
@@ -152,8 +152,4 @@ function tell(what: string, { seconds, cpuSeconds, peakBytes }: Cost, more = '')
 
 function mib(bytes: number): string {
   return `${(bytes / MIB).toFixed(0)} MiB`;
-}
-
-function rosterMain(): string {
-  return fileURLToPath(new URL('../server/main.js', import.meta.url));
 }

@@ -4,12 +4,12 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { connect } from 'node:net';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Client } from '../client/index.ts';
 import { Histogram } from './histogram.ts';
 import { steadyPort } from './ports.ts';
 import { cpuSecondsOf, memoryOf } from './proc.ts';
+import { ROSTER_MAIN } from './programs.ts';
 import { startServers } from './servers.ts';
 import { XdsClient } from './xds-client.ts';
 
@@ -121,9 +121,8 @@ memory of the agent: ${mib(idle.residentBytes)} without clients, ${mib(full.resi
 }
 
 function startAgent(endpoint: string, port: number): ChildProcess {
-  const main = fileURLToPath(new URL('../server/main.js', import.meta.url));
   const flags = ['--no-docker', '--endpoints', endpoint, '--layout', 'json', '--xds-listen', String(port)];
-  return spawn(process.execPath, [main, 'registrator', ...flags, '--log-level', 'warn'], {
+  return spawn(process.execPath, [ROSTER_MAIN, 'registrator', ...flags, '--log-level', 'warn'], {
     stdio: ['ignore', 'inherit', 'inherit'],
   });
 }

@@ -71,8 +71,8 @@ export class Login {
   }
 
   /**
-   * Whether a new login may help against `error`, the answer to a request with the token `sent`. If so, that token is
-   * dropped, unless the answer to another request has already caused a new login.
+   * Whether a request that had the token `sent` and failed with `error` may succeed after a new login. If so, drops the
+   * token, unless another request has already dropped or replaced it.
    */
   renewable(error: unknown, sent: string | undefined): boolean {
     if (this.#user === undefined || !(error instanceof RosterError) || !NEEDS_LOGIN.has(error.code)) return false;
@@ -84,7 +84,7 @@ export class Login {
   }
 }
 
-/** The last is the answer to a request without a token, for example because auth was off at the time of the login. */
+/** `UserEmpty` means that a request had no token, for example because auth was off at the last login. */
 const NEEDS_LOGIN: ReadonlySet<string | undefined> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
 
 const PASSING: ReadonlySet<number> = new Set([

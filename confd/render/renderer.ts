@@ -196,6 +196,7 @@ export class Renderer {
 
   async #firstRenders(signal: AbortSignal): Promise<void> {
     const isWaiting = ({ set }: { set: ResourceSet }) => set.status().some(({ state }) => state === 'waiting');
+    // The last resources finish last, so a search from the end stops at once.
     while (!signal.aborted && [...this.#sets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
   }

@@ -14,8 +14,8 @@ interface Listing {
 }
 
 /**
- * A folder may have thousands of targets, so they share its listing. That is good for {@link STALE_STAGE_MS}, because files
- * that it lacks are not stale before then.
+ * A folder may have thousands of targets, so they share one listing of it. The listing is reused for
+ * {@link STALE_STAGE_MS}: a file that is created after it cannot become stale sooner.
  */
 export class StaleStages {
   readonly #listings = new Map<string, Listing>();
