@@ -86,7 +86,10 @@ function checkPromote(
   if (!strictReconfigCheck) return undefined;
   const voters = votersOf(members);
   // The learner counts as started: otherwise it could not be in sync.
-  return countStarted(voters) + 1 < quorum(voters.length + 1) ? rosterError('MemberNotEnoughStarted') : undefined;
+  if (countStarted(voters) + 1 < quorum(voters.length + 1)) return rosterError('MemberNotEnoughStarted');
+  // Unlike etcd: the last match of a learner that has died would pass for a long time.
+  const isNeeded = countActive(voters, view) < quorum(voters.length + 1);
+  return isNeeded && !view.isActive(id) ? rosterError('LearnerNotReady') : undefined;
 }
 
 /**

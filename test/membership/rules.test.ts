@@ -108,6 +108,14 @@ describe('promoting', () => {
     expect(check(members('VvvL'), { promote: 4n })).toBe('MemberNotEnoughStarted');
     expect(check(members('VvvL'), { promote: 4n }, view(), LAX)).toBe('ok');
   });
+
+  it('refuses a learner that is down if the new quorum needs it', () => {
+    expect(check(members('VL'), { promote: 2n }, view([2n]))).toBe('LearnerNotReady');
+    expect(check(members('VVVL'), { promote: 4n }, view([3n, 4n]))).toBe('LearnerNotReady');
+    expect(check(members('VVVL'), { promote: 4n }, view([3n]))).toBe('ok');
+    expect(check(members('VVVL'), { promote: 4n }, view([4n]))).toBe('ok');
+    expect(check(members('VL'), { promote: 2n }, view([2n]), LAX)).toBe('ok');
+  });
 });
 
 describe('removing', () => {
