@@ -201,14 +201,21 @@ export class Operator {
     this.#host.time.after(OPEN_MS, () => this.open.delete(change));
   }
 
+  /**
+   * Voters do not change from the loss of a log to the end of its refill, because that could cost the majority
+   * (core/raft/refill.ts). The cluster cannot know of the loss before the member starts again.
+   */
+  get #isLogLost(): boolean {
+    return this.#host.members.some(({ disks, refilling }) => disks.rotten || refilling);
+  }
+
   #choose(voters: readonly bigint[], learners: readonly bigint[]): Omit<MemberChange, 'id'> | undefined {
     const rotten = this.#host.members.find(({ disks }) => disks.rotten);
     if (rotten !== undefined && voters.includes(rotten.id)) return { remove: rotten.id };
     const dice = this.#prng.int(12);
     if (dice >= 10) return undefined;
     if (this.#turnover !== undefined) return this.#replace(this.#turnover, voters, learners);
-    // Voters do not change while a member refills its log, because that could cost the majority (core/raft/refill.ts).
-    const isHurt = this.#host.members.some(({ refilling }) => refilling);
+    const isHurt = this.#isLogLost;
     const room = this.#host.members.length + this.#adding.size < PROCESSES_MAX && voters.length < VOTERS_MAX;
     if (dice < 3 && room) return this.#add(true);
     if (dice < 4 && room) return this.#add(isHurt);
@@ -224,7 +231,7 @@ export class Operator {
     voters: readonly bigint[],
     learners: readonly bigint[],
   ): Omit<MemberChange, 'id'> | undefined {
-    if (this.#host.members.some(({ refilling }) => refilling)) return undefined;
+    if (this.#isLogLost) return undefined;
     const step = turnover.next(voters);
     if (step !== 'add') return step;
     if (learners.length > 0) return { promote: this.#pick(learners)! };
