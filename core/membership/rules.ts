@@ -72,7 +72,10 @@ function checkAdd(
   return added.isLearner && learners >= maxLearners ? rosterError('TooManyLearners') : undefined;
 }
 
-/** MemberNotFound, MemberNotLearner, LearnerNotReady; if strict, MemberNotEnoughStarted. */
+/**
+ * MemberNotFound, MemberNotLearner, LearnerNotReady. If strict, MemberNotEnoughStarted, and LearnerNotReady for an
+ * unreachable learner that the new quorum needs.
+ */
 function checkPromote(
   members: readonly Member[],
   id: bigint,
@@ -87,7 +90,7 @@ function checkPromote(
   const voters = votersOf(members);
   // The learner counts as started: otherwise it could not be in sync.
   if (countStarted(voters) + 1 < quorum(voters.length + 1)) return rosterError('MemberNotEnoughStarted');
-  // Unlike etcd: the last match of a learner that has died would pass for a long time.
+  // A dead learner keeps its match index, so it can still look in sync. etcd has no such check.
   const isNeeded = countActive(voters, view) < quorum(voters.length + 1);
   return isNeeded && !view.isActive(id) ? rosterError('LearnerNotReady') : undefined;
 }

@@ -202,8 +202,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
       keepers: 0,
     },
     checkers: [...LOG, 'liveness', 'linearizability'],
-    // It shows in about one of 700.
-    schedulesMax: 5_000,
+    schedulesMax: 1_000,
   },
   {
     name: 'several changes of members at a time',

@@ -281,7 +281,7 @@ export class Simulation implements Host {
       return node !== undefined && machine?.appliedIndex === last && machine.lessor.size === 0;
     });
     const { revision } = members[0]?.machine?.store ?? { revision: 0 };
-    // Members are also equal during an election, which can outlast the check of reads.
+    // Applied indexes can also match during an election, when reads would time out.
     const hasLeader = members.some(({ isLeader }) => isLeader);
     return settled && hasLeader && this.#watchings.every(({ log }) => log.next > revision);
   }
