@@ -5,6 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import tls from 'node:tls';
+import { pemOptions } from '../host/pem.ts';
 import { type Address, socketAddress } from './address.ts';
 import { connectionOptions, type TlsOptions } from './tls.ts';
 
@@ -71,7 +72,7 @@ async function withTls(address: Address, options: TlsOptions, left: () => number
   }
   const alert = /alert ([a-z ]+)/i.exec(message)?.[1];
   // In TLS 1.3, the server checks the client's certificate after the client has finished its handshake.
-  if (connected || /certificate|unknown ca/.test(alert ?? '')) return refusal(options, alert);
+  if (connected || /certificate|unknown ca/.test(alert ?? '')) return refusal(pemOptions(options), alert);
   if (/SSL routines.*(?:wrong version number|packet length|unexpected message)/.test(message)) return SPEAKS_NO_TLS;
   if (alert !== undefined) return `the server ends the TLS handshake: ${alert}`;
   if (/^(?:CERT_|DEPTH_|SELF_|UNABLE_|INVALID_CA|PATH_|CRL_|ERR_TLS_)/.test(code)) {

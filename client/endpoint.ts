@@ -5,6 +5,7 @@
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import type { Callable } from '../core/rpc/rpc.ts';
 import { decode, encode } from '../core/wire/binary.ts';
+import { checkPem } from '../host/pem.ts';
 import { onAbort } from '../host/wait.ts';
 import { type Address, parseEndpoint, socketAddress } from './address.ts';
 import { whyNotConnected } from './connection-probe.ts';
@@ -78,11 +79,12 @@ export class Endpoint {
     this.#tls = tls ?? {};
     this.#token = token;
     const { host, target, secure, path } = this.#address;
+    if (secure) checkPem(this.#tls);
     const { keepaliveTimeMs, keepaliveTimeoutMs, sendBytesMax, receiveBytesMax, responseBudget } = connection;
     this.#channel = new Channel({
       address: socketAddress(this.#address),
       authority: path === undefined ? target : host,
-      tls: secure ? connectionOptions(host, this.#tls) : undefined,
+      tls: secure ? () => connectionOptions(host, this.#tls) : undefined,
       keepalive: {
         ...(keepaliveTimeMs && { timeMs: Math.max(keepaliveTimeMs, KEEPALIVE_MS_MIN) }),
         ...(keepaliveTimeoutMs && { timeoutMs: keepaliveTimeoutMs }),

@@ -26,6 +26,7 @@ export type {
   TxnResponse,
 } from '../core/wire/messages.ts';
 export { CompareResult, CompareTarget, EventType, FilterType, SortOrder, SortTarget } from '../core/wire/messages.ts';
+export { readPasswordFile, readTlsFiles } from '../host/credential-files.ts';
 export type * from './api.ts';
 export { Client, type ClientOptions } from './client.ts';
 export type { Config, ConfigOptions } from './config/config.ts';

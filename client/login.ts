@@ -13,19 +13,23 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 export interface Credentials {
   /** With `password`: they are exchanged for a token before the first call. */
   user?: string;
-  password?: string;
+  /** A function is called for each login. */
+  password?: string | (() => string);
   /** A token from elsewhere, for example a JWT. */
   token?: string;
 }
 
+export const currentPassword = (password: Credentials['password']): string | undefined =>
+  typeof password === 'function' ? password() : password;
+
 export class Login {
   readonly #user: string | undefined;
-  readonly #password: string;
+  readonly #password: Credentials['password'];
   #token: string | undefined;
   #done: boolean;
   #underWay: Promise<void> | undefined;
 
-  constructor({ user, password = '', token }: Credentials) {
+  constructor({ user, password, token }: Credentials) {
     this.#user = user;
     this.#password = password;
     this.#token = token;
@@ -60,7 +64,7 @@ export class Login {
   async #logIn(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
     try {
-      const request = { name: this.#user!, password: this.#password };
+      const request = { name: this.#user!, password: currentPassword(this.#password) ?? '' };
       this.#token = (await endpoint.unary(rpcs.authenticate, request, deadline, signal)).token;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;

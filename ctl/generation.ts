@@ -26,9 +26,9 @@ const GROUPS: Readonly<Record<Generation, readonly Group[]>> = { 2: version2, 3:
 const VALUED = new Set(
   (
     '--endpoints -w --write-out --dial-timeout --command-timeout --keepalive-time --keepalive-timeout ' +
-    '--max-request-bytes --max-recv-bytes --cert --key --cacert --user --password --auth-jwt-token -d --discovery-srv ' +
-    '--discovery-srv-name -m --message --author -o --output -D --peers -C --endpoint --cert-file --key-file --ca-file --username -u --timeout ' +
-    '--total-timeout'
+    '--max-request-bytes --max-recv-bytes --cert --key --cacert --user --password --password-file ' +
+    '--auth-jwt-token -d --discovery-srv --discovery-srv-name -m --message --author -o --output -D --peers -C ' +
+    '--endpoint --cert-file --key-file --ca-file --username -u --timeout --total-timeout'
   ).split(' '),
 );
 

@@ -1,11 +1,11 @@
 /** The global flags of the v3 commands. Each can also be set as a variable ETCDCTL_<NAME>; a flag takes precedence. */
-import { readFileSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import type { TlsOptions } from '../client/index.ts';
 import { goDurationMs } from '../core/util/go-duration.ts';
+import { readTlsFiles } from '../host/credential-files.ts';
 import { onByDefault } from './arguments.ts';
 import { CommandError, Exit, type Globals, type Io } from './context.ts';
-import { credentialsOf } from './credentials.ts';
+import { credentialsOf, fromFiles } from './credentials.ts';
 import { parseBoolean } from './go-text.ts';
 import { expectText } from './input.ts';
 import { FORMATS, type Format } from './output/print.ts';
@@ -29,6 +29,7 @@ interface Flags {
   cacert: string;
   user: string;
   password: string;
+  passwordFile: string;
   authJwtToken: string;
   discoverySrv: string;
   discoverySrvName: string;
@@ -62,6 +63,7 @@ export function globalOptions(): Option[] {
     text('--cacert <file>', "certificate authorities that the server's certificate is checked against"),
     text('--user <name:password>', 'user; asks for a missing password'),
     text('--password <password>', 'password, if not given in --user'),
+    text('--password-file <file>', 'file with the password, read at each login'),
     text('--auth-jwt-token <token>', 'a signed token in place of user and password'),
     text('-d, --discovery-srv <domain>', 'look up the endpoints in the SRV records of a domain'),
     text('--discovery-srv-name <name>', 'service name in those records'),
@@ -85,9 +87,7 @@ export async function readGlobals(program: Command, io: Io): Promise<Globals> {
     author: flags.author || undefined,
     message: flags.message.trim(),
     credentials:
-      flags.authJwtToken === ''
-        ? await credentialsOf(io, flags.user, flags.password, 'Password: ')
-        : { token: flags.authJwtToken },
+      flags.authJwtToken === '' ? await credentialsOf(io, flags, 'Password: ') : { token: flags.authJwtToken },
     connection: {
       keepaliveTimeMs: duration('keepalive-time', flags.keepaliveTime),
       keepaliveTimeoutMs: duration('keepalive-timeout', flags.keepaliveTimeout),
@@ -132,24 +132,15 @@ function bytes(name: string, text: string): number {
   );
 }
 
-/** Reads certificate authorities, certificate and key from files. */
+/** `prefix` begins the names of the flags. */
 export function readTls(files: { cacert: string; cert: string; key: string }, prefix = ''): TlsOptions {
-  const pem = (flag: 'cacert' | 'cert' | 'key'): Buffer | undefined => {
-    if (files[flag] === '') return undefined;
-    try {
-      return readFileSync(files[flag]);
-    } catch (error) {
-      throw new CommandError(`cannot read --${prefix}${flag}: ${(error as Error).message}`);
-    }
-  };
-  const [ca, cert, key] = [pem('cacert'), pem('cert'), pem('key')];
-  if ((cert === undefined) !== (key === undefined)) {
-    throw new CommandError(
-      `--${prefix}cert and --${prefix}key go together: one of them is missing`,
-      Exit.BAD_ARGUMENTS,
-    );
+  const { cacert: ca, cert, key } = files;
+  const labels = { ca: `--${prefix}cacert`, cert: `--${prefix}cert`, key: `--${prefix}key` };
+  const tls = fromFiles(() => readTlsFiles({ ca, cert, key }, { labels }));
+  if ((cert === '') !== (key === '')) {
+    throw new CommandError(`${labels.cert} and ${labels.key} go together: one of them is missing`, Exit.BAD_ARGUMENTS);
   }
-  return { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
+  return tls;
 }
 
 function tlsOf(flags: Flags): TlsOptions | undefined {

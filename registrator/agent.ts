@@ -3,8 +3,9 @@
  * flags, processes and signals.
  */
 
-import { type EngineTls, engineAddress } from '../host/docker/engine.ts';
+import { engineAddress } from '../host/docker/engine.ts';
 import { type Logger, silentLogger } from '../host/log.ts';
+import type { Pem } from '../host/pem.ts';
 import { sleep } from '../host/wait.ts';
 import { hostAddresses } from './address/host.ts';
 import { type AddressRule, hostIp } from './address/rules.ts';
@@ -87,7 +88,7 @@ export interface AgentOptions {
   /** Also register the Swarm services that the engine manages. */
   swarm?: boolean;
   /** Certificates for an engine that is reached over TLS. */
-  dockerTls?: EngineTls;
+  dockerTls?: Pem;
   /** Directory of service definition files to follow. */
   files?: string;
   /** Allow health checks of link-local and cloud metadata addresses. */

@@ -55,7 +55,7 @@ const allowed: Record<string, readonly string[]> = {
 
   // The machine that a program runs on.
   host: ['core/util', 'core/errors.ts'],
-  'host/docker': [],
+  'host/docker': ['host'],
   // Text that may hold any bytes, and Go's rules for it.
   text: ['core/util'],
   'go-template': ['text', 'core/util'],

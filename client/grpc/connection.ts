@@ -7,8 +7,8 @@ import { connectThrough, proxyFor } from './proxy.ts';
 
 export interface Place {
   readonly address: { readonly path: string } | { readonly host: string; readonly port: number };
-  /** Absent: without TLS. */
-  readonly tls?: TlsConnectionOptions | undefined;
+  /** Called for each connection. Absent: without TLS. */
+  readonly tls?: (() => TlsConnectionOptions) | undefined;
   /** Connects directly, even if the environment names a proxy. */
   readonly direct?: boolean;
 }
@@ -61,10 +61,11 @@ export async function openConnection(place: Place, keepalive: Keepalive, signal:
 }
 
 async function openSocket({ address, tls, direct }: Place, signal: AbortSignal): Promise<Socket> {
+  const secure = tls?.();
   const proxy = direct || 'path' in address ? undefined : proxyFor(address.host);
   const socket = proxy === undefined || 'path' in address ? undefined : await connectThrough(proxy, address, signal);
-  if (tls === undefined) return socket ?? connectTcp(address).setNoDelay();
-  return connectTls({ ...address, ...tls, ALPNProtocols: ['h2'], ...(socket && { socket }) }).setNoDelay();
+  if (secure === undefined) return socket ?? connectTcp(address).setNoDelay();
+  return connectTls({ ...address, ...secure, ALPNProtocols: ['h2'], ...(socket && { socket }) }).setNoDelay();
 }
 
 export class Connection {

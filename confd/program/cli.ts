@@ -104,7 +104,7 @@ async function begin(settings: Settings, limitMs: number, signal: AbortSignal, i
     resolveSrv: io.resolveSrv ?? resolveSrv,
   };
   const keyFile = await readKeyFile(settings, log);
-  const opened = await persist(() => openBackends(settings, world), limitMs, signal, log);
+  const opened = await persist(() => openBackends(settings, world, log), limitMs, signal, log);
   for (const warning of settings.warnings) log.warn({}, warning);
   return { settings, opened, keyFile, log };
 }

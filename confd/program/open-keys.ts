@@ -2,13 +2,15 @@
  * Opens the key sources for the backends in the settings: parses the addresses of nodes, assigns credentials and
  * creates the client of the store.
  */
-import { readFile } from 'node:fs/promises';
 import type { RedisOptions } from 'ioredis';
 import type { EtcdClient } from '../../client/api.ts';
 import { Client } from '../../client/client.ts';
+import { type Credentials, currentPassword } from '../../client/login.ts';
 import { agentName } from '../../client/own-name.ts';
 import { RosterError } from '../../core/errors.ts';
-import { messageOf } from '../../host/log.ts';
+import { readPasswordFile, readTlsFiles } from '../../host/credential-files.ts';
+import { type Logger, messageOf, silentLogger } from '../../host/log.ts';
+import { type Pem, pemOptions } from '../../host/pem.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { EnvironmentBackend } from '../keys/backends/environment.ts';
 import { ListedKeys } from '../keys/backends/listed-keys.ts';
@@ -39,27 +41,26 @@ export interface OpenedBackends {
   close(): void;
 }
 
-interface TlsFiles {
-  ca?: string;
-  cert?: string;
-  key?: string;
+interface Secrets {
+  readonly pem: Pem;
+  readonly password?: Credentials['password'];
 }
 
-async function readPem(path: string, flag: string): Promise<string> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    throw new SettingsError(`--${flag}: ${messageOf(error)}`);
+function readSecrets(settings: Settings, log: Logger): Secrets {
+  const { clientCa: ca, clientCert: cert, clientKey: key, password, passwordFile } = settings;
+  if (password !== undefined && passwordFile !== undefined) {
+    throw new SettingsError('--password-file cannot be combined with another password');
   }
-}
-
-async function readTlsFiles(settings: Settings): Promise<TlsFiles> {
-  const { clientCa, clientCert, clientKey } = settings;
-  return {
-    ...(clientCa === undefined ? {} : { ca: await readPem(clientCa, 'client-ca-keys') }),
-    ...(clientCert === undefined ? {} : { cert: await readPem(clientCert, 'client-cert') }),
-    ...(clientKey === undefined ? {} : { key: await readPem(clientKey, 'client-key') }),
-  };
+  const onProblem = (message: string): void => log.warn({}, message);
+  const labels = { ca: '--client-ca-keys', cert: '--client-cert', key: '--client-key' };
+  try {
+    return {
+      pem: readTlsFiles({ ca, cert, key }, { labels, onProblem }),
+      password: passwordFile === undefined ? password : readPasswordFile(passwordFile, { onProblem }),
+    };
+  } catch (error) {
+    throw new SettingsError(messageOf(error));
+  }
 }
 
 /** Returns the nodes in the SRV records, preferred ones first. Rejects if there are none. */
@@ -78,9 +79,10 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
   return scheme === undefined || node.includes('://') ? node : `${scheme}://${node}`;
 }
 
-function connectStore(settings: Settings, endpoints: readonly string[], files: TlsFiles): Client {
-  const { username, password, authToken, clientInsecure, scheme } = settings;
-  const tls = { ...files, ...(clientInsecure ? { insecureSkipVerify: true } : {}) };
+function connectStore(settings: Settings, endpoints: readonly string[], { pem, password }: Secrets): Client {
+  const { username, passwordFile, authToken, clientInsecure, scheme } = settings;
+  if (passwordFile !== undefined && username === undefined) throw new SettingsError('--password-file needs --username');
+  const tls = { ...pem, ...(clientInsecure ? { insecureSkipVerify: true } : {}) };
   try {
     return new Client({
       endpoints: endpoints.map((node) => withScheme(node, scheme)),
@@ -130,9 +132,9 @@ export function redisNode(node: string, defaults: RedisOptions): RedisOptions & 
   } as RedisOptions & { label: string };
 }
 
-async function openRedis(settings: Settings, nodes: readonly string[], files: TlsFiles): Promise<OpenKeys> {
-  const { username, password, clientInsecure, scheme, separator, backends } = settings;
-  const tls = { ...files, ...(clientInsecure ? { rejectUnauthorized: false } : {}) };
+async function openRedis(settings: Settings, nodes: readonly string[], { pem, password }: Secrets): Promise<OpenKeys> {
+  const { username, clientInsecure, scheme, separator, backends } = settings;
+  const tls = { ...pemOptions(pem), ...(clientInsecure ? { rejectUnauthorized: false } : {}) };
   const alone = !backends.includes('etcd');
   const defaults: RedisOptions = {
     lazyConnect: true,
@@ -147,11 +149,18 @@ async function openRedis(settings: Settings, nodes: readonly string[], files: Tl
     ...(Object.keys(tls).length === 0 ? {} : { tls }),
     // If the etcd store is used too, these credentials belong to it.
     ...(alone && username !== undefined ? { username } : {}),
-    ...(alone && password !== undefined ? { password } : {}),
   };
   const parsed = nodes.map((node) => redisNode(withScheme(node, node.startsWith('/') ? undefined : scheme), defaults));
   const { Redis } = await import('ioredis');
-  const options = { nodes: parsed, separator, connect: (node: RedisOptions) => new Redis(node) };
+  const connect = (node: RedisOptions) => {
+    const secret = node.password ?? (alone ? currentPassword(password) : undefined);
+    return new Redis({
+      ...node,
+      ...(secret !== undefined && { password: secret }),
+      ...(node.tls && { tls: { ...node.tls, ...pemOptions(pem) } }),
+    });
+  };
+  const options = { nodes: parsed, separator, connect };
   return (log, watch) => new ListedKeys(new RedisBackend(options, log), log, watch);
 }
 
@@ -163,12 +172,16 @@ function withRedisPassword(settings: Settings): Settings {
 }
 
 /** Opens the backends. Rejects with a {@link SettingsError}, or with a {@link BackendError} if the SRV lookup fails. */
-export async function openBackends(given: Settings, world: BackendWorld): Promise<OpenedBackends> {
+export async function openBackends(
+  given: Settings,
+  world: BackendWorld,
+  logger = silentLogger,
+): Promise<OpenedBackends> {
   const settings = withRedisPassword(given);
   const { backends, srvRecord } = settings;
   const first = backends.find((kind) => kind === 'etcd' || kind === 'redis');
   // Sample data is often rendered on a machine that has no certificates.
-  const files = first === undefined ? {} : await readTlsFiles(settings);
+  const secrets = first === undefined ? { pem: {} } : readSecrets(settings, logger);
   const found = srvRecord === undefined || first === undefined ? undefined : await lookUpNodes(srvRecord, world);
   let own: Client | undefined;
   let store: EtcdClient | undefined;
@@ -182,8 +195,8 @@ export async function openBackends(given: Settings, world: BackendWorld): Promis
       return (log, watch) => new ListedKeys(new FilesBackend(options, log), log, watch);
     }
     const nodes = kind === first ? found : undefined;
-    if (kind === 'redis') return openRedis(settings, nodes ?? settings.redisNodes, files);
-    if (world.client === undefined) own = connectStore(settings, nodes ?? settings.endpoints, files);
+    if (kind === 'redis') return openRedis(settings, nodes ?? settings.redisNodes, secrets);
+    if (world.client === undefined) own = connectStore(settings, nodes ?? settings.endpoints, secrets);
     const client = (world.client ?? own)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;

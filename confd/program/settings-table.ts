@@ -99,6 +99,7 @@ const SECTIONS: Readonly<Record<string, readonly Option[]>> = {
   Credentials: [
     option('username', 'text', 'NAME', 'user of the store'),
     option('password', 'text', 'TEXT', 'password; set CONFD_PASSWORD instead to hide it from the process list'),
+    option('password-file', 'text', 'FILE', 'file with the password, read at each login', 'password_file'),
     option('auth-token', 'text', 'TOKEN', 'token of the store, instead of a login', 'auth_token'),
     option('client-cert', 'text', 'FILE', 'client certificate', 'client_cert'),
     option('client-key', 'text', 'FILE', 'key of the client certificate', 'client_key'),

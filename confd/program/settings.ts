@@ -52,6 +52,7 @@ export interface Settings {
   separator: string;
   username: string | undefined;
   password: string | undefined;
+  passwordFile: string | undefined;
   authToken: string | undefined;
   clientCert: string | undefined;
   clientKey: string | undefined;
@@ -199,6 +200,11 @@ function fromEtcdctl(environment: NodeJS.ProcessEnv, isGiven: (flag: string) => 
   }
   const { ETCDCTL_USER: user, ETCDCTL_PASSWORD: password } = environment;
   if (!user || ['username', 'password', 'auth-token'].some(isGiven)) return given;
+  if (!isGiven('password-file')) add('password-file', 'ETCDCTL_PASSWORD_FILE');
+  if (!password && !user.includes(':') && (isGiven('password-file') || given.has('password-file'))) {
+    add('username', 'ETCDCTL_USER');
+    return given;
+  }
   const colon = password ? user.length : user.indexOf(':');
   if (colon < 0) {
     throw new SettingsError(`ETCDCTL_USER: the password is missing: write ${user}:PASSWORD or set ETCDCTL_PASSWORD`);
@@ -307,6 +313,7 @@ export async function readSettings(
     separator: text('separator') || '/',
     username: text('username') || undefined,
     password: text('password') || undefined,
+    passwordFile: text('password-file') || undefined,
     authToken: text('auth-token') || undefined,
     clientCert: text('client-cert') || undefined,
     clientKey: text('client-key') || undefined,

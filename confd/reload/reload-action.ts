@@ -9,6 +9,7 @@ import { type Command, type CommandResult, commandText, runCommand } from '../..
 import { engineAddress } from '../../host/docker/engine.ts';
 import { locateEngine } from '../../host/docker/locate.ts';
 import { messageOf } from '../../host/log.ts';
+import { pemOptions } from '../../host/pem.ts';
 import { fillCommand } from './placeholders.ts';
 
 export type ReloadAction =
@@ -65,7 +66,7 @@ async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: 
   const authority = `${host.includes(':') ? `[${host}]` : host}:${port}`;
   return post(
     new URL(`${tls === undefined ? 'http' : 'https'}://${authority}${basePath}${path}`),
-    { ...tls },
+    pemOptions(tls),
     timeoutMs,
   );
 }

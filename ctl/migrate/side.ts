@@ -28,6 +28,7 @@ export interface Side {
 const FLAGS: readonly [string, string][] = [
   ['user <name:password>', 'user; must be root if auth is enabled'],
   ['password <password>', 'password, if not given with the user'],
+  ['password-file <file>', 'file with the password, read at each login'],
   ['cacert <file>', "certificate authorities that the server's certificate is checked against"],
   ['cert <file>', 'client certificate'],
   ['key <file>', 'private key of the client certificate'],
@@ -53,7 +54,11 @@ export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 
   const client = context.clientOf({
     endpoints: name.split(',').map((endpoint) => endpoint.trim()),
     tls: Object.keys(tls).length > 0 ? tls : undefined,
-    credentials: await credentialsOf(context.io, user, flag('Password'), question),
+    credentials: await credentialsOf(
+      context.io,
+      { user, password: flag('Password'), passwordFile: flag('PasswordFile') },
+      question,
+    ),
   });
   return { name, client, call: context.call, prefix: textToByteString(prefix), range: textPrefix(prefix) };
 }

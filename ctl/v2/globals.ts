@@ -1,9 +1,11 @@
 /** The global flags of the v2 commands, and etcdctl's variables for them. */
-import { readFileSync } from 'node:fs';
+
 import { type Command, Option } from 'commander';
 import { authorshipHeaders } from '../../client/options/authorship.ts';
 import { ownName } from '../../client/own-name.ts';
 import { goDurationMs } from '../../core/util/go-duration.ts';
+import { readTlsFiles } from '../../host/credential-files.ts';
+import type { Pem } from '../../host/pem.ts';
 import type { Context } from '../context.ts';
 import { userAndPassword } from '../credentials.ts';
 import { discovered } from '../discovery.ts';
@@ -88,7 +90,7 @@ async function storeOf(program: Command, context: Context): Promise<Store2> {
     output,
     timeoutMs: duration(flags.timeout),
     totalTimeoutMs: duration(flags.totalTimeout),
-    tls: { ca: pem(flags.caFile), cert: pem(flags.certFile), key: pem(flags.keyFile) },
+    tls: tlsOf(flags),
     authorship: authorshipHeaders({ author: flags.author ?? ownName(), reason: flags.message?.trim() }, badArguments),
     credentials:
       flags.username === undefined ? undefined : await userAndPassword(context.io, flags.username, 'Password: '),
@@ -101,12 +103,11 @@ function duration(text: string): number {
   throw badArguments(`there is no duration ${JSON.stringify(text)}: 2s, 500ms, 1m30s are some`);
 }
 
-function pem(path: string | undefined): Buffer | undefined {
-  if (path === undefined) return undefined;
+function tlsOf({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {
   try {
-    return readFileSync(path);
+    return readTlsFiles({ ca, cert, key });
   } catch (error) {
-    throw badArguments(`cannot read a certificate or key: ${(error as Error).message}`);
+    throw badArguments((error as Error).message);
   }
 }
 

@@ -2,10 +2,12 @@
  * An HTTP client for etcd's v2 API: chooses the member, applies time limits and credentials, and interprets the
  * responses.
  */
+
 import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { parseEndpoint } from '../../client/address.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { type Pem, pemOptions } from '../../host/pem.ts';
 import type { CommandError, Context } from '../context.ts';
 import { remedy } from '../hints.ts';
 import { Exit2, failure } from './exit.ts';
@@ -17,7 +19,7 @@ export interface Settings2 {
   output: 'simple' | 'extended' | 'json';
   timeoutMs: number;
   totalTimeoutMs: number;
-  tls: { ca: Buffer | undefined; cert: Buffer | undefined; key: Buffer | undefined };
+  tls: Pem;
   credentials: { user: string; password: string } | undefined;
   /** Headers that say who writes and why. */
   authorship: Readonly<Record<string, string>>;
@@ -110,8 +112,7 @@ export class Store2 {
   async #tlsRefusal(endpoint: string, code = ''): Promise<string | undefined> {
     if (NEVER_CONNECTED.has(code) || this.#context.io.signal.aborted) return undefined;
     const { whyNotConnected } = await import('../../client/connection-probe.ts');
-    const { ca, cert, key } = this.settings.tls;
-    const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
+    const { tls } = this.settings;
     const why = await whyNotConnected(parseEndpoint(endpoint, false), tls, Date.now() + PROBE_MS).catch(
       (error: unknown) => (error as Error).message,
     );
@@ -157,7 +158,7 @@ export class Store2 {
         ...(body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) }),
         ...(credentials && { authorization: `Basic ${base64(`${credentials.user}:${credentials.password}`)}` }),
       },
-      ...tls,
+      ...pemOptions(tls),
       ...(socketPath !== undefined && { socketPath }),
     };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {

@@ -29,6 +29,7 @@ interface MirrorFlags {
   destInsecureTransport: boolean;
   destUser: string;
   destPassword: string;
+  destPasswordFile: string;
 }
 
 const REPORT_MS = 30_000;
@@ -51,6 +52,7 @@ export function addMakeMirrorCommand(program: Command, context: Context): void {
     .addOption(onByDefault('--dest-insecure-transport', 'connect to destinations without https:// in plain text'))
     .option('--dest-user <name:password>', 'user at the destination', '')
     .option('--dest-password <password>', 'password, if not given in --dest-user', '')
+    .option('--dest-password-file <file>', 'file with the password, read at each login', '')
     .addHelpText('after', '\nExample:\n  $ rosterctl make-mirror other:2379 --prefix /app/ --dest-prefix /copy/')
     .action((args: string[], flags: MirrorFlags) => mirror(context, args, flags));
 }
@@ -60,10 +62,11 @@ async function mirror(context: Context, args: readonly string[], flags: MirrorFl
   context.because(`mirrored from ${context.globals.endpoints.join(',')}`);
   const files = { cert: flags.destCert, key: flags.destKey, cacert: flags.destCacert };
   const tls = readTls(files, 'dest-');
+  const login = { user: flags.destUser, password: flags.destPassword, passwordFile: flags.destPasswordFile };
   const destination = context.clientOf({
     endpoints: args[0]!.split(',').map((endpoint) => endpoint.trim()),
     tls: Object.keys(tls).length > 0 || !flags.destInsecureTransport ? tls : undefined,
-    credentials: await credentialsOf(context.io, flags.destUser, flags.destPassword, 'Destination Password: '),
+    credentials: await credentialsOf(context.io, login, 'Destination Password: '),
   });
   const copied = { keys: 0 };
   const timer = setInterval(() => context.print(String(copied.keys)), REPORT_MS);

@@ -4,6 +4,7 @@
  */
 import { Agent, type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { type Pem, pemOptions } from '../pem.ts';
 
 /** The newest API version that this client supports. Older engines are used with their own version. */
 const API_NEWEST = '1.51';
@@ -17,13 +18,6 @@ const IMAGES_MAX = 1_000;
 /** Limit on concurrent inspections. */
 export const INSPECTIONS_MAX = 16;
 
-/** PEM texts: the trusted authorities, and the client's certificate and key. */
-export interface EngineTls {
-  readonly ca: Buffer;
-  readonly cert: Buffer;
-  readonly key: Buffer;
-}
-
 export type EngineAddress =
   | { readonly socketPath: string }
   | {
@@ -31,7 +25,7 @@ export type EngineAddress =
       readonly port: number;
       /** In front of the paths of the API, if a proxy needs it. */
       readonly basePath?: string;
-      readonly tls?: EngineTls;
+      readonly tls?: Pem;
     };
 
 /** The engine is unavailable, returned an error status, or sent an invalid response. */
@@ -133,7 +127,7 @@ export interface EventStream {
  * `tls` applies to TCP.
  * @throws EngineError if the text has another form
  */
-export function engineAddress(text: string, tls?: EngineTls): EngineAddress {
+export function engineAddress(text: string, tls?: Pem): EngineAddress {
   if (text.startsWith('/')) return { socketPath: text };
   if (text.startsWith('unix://')) return { socketPath: text.slice('unix://'.length) };
   if (text.startsWith('ssh://')) {
@@ -163,7 +157,7 @@ function minor(version: string): number {
 export class DockerEngine {
   readonly #address: EngineAddress;
   readonly #callTimeoutMs: number;
-  readonly #tls: EngineTls | undefined;
+  readonly #tls: Pem | undefined;
   readonly #agent: Agent;
   /** Begins the paths of the API. Without a version the engine uses its own, also if a proxy hides which one that is. */
   #root = '';
@@ -358,7 +352,7 @@ export class DockerEngine {
       const { tls: _tls, basePath = '', ...place } = { tls: undefined, basePath: undefined, ...this.#address };
       const options: RequestOptions = {
         ...place,
-        ...this.#tls,
+        ...pemOptions(this.#tls),
         path: `${basePath}${path}`,
         signal,
         agent: pooled ? this.#agent : false,

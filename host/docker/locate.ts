@@ -1,16 +1,19 @@
 /** Finds the container engine to use, like Docker's own client, and else by the sockets of Docker and Podman. */
+
 import { createHash } from 'node:crypto';
 import { accessSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { EngineError, type EngineTls, engineAddress } from './engine.ts';
+import { readTlsFiles } from '../credential-files.ts';
+import type { Pem } from '../pem.ts';
+import { EngineError, engineAddress } from './engine.ts';
 
 const SOCKETS = ['/var/run/docker.sock', '/tmp/docker.sock', '/run/podman/podman.sock'];
 
 export interface LocatedEngine {
   /** An address for `engineAddress`. */
   readonly docker: string;
-  readonly tls?: EngineTls;
+  readonly tls?: Pem;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -74,7 +77,7 @@ function readContext(folder: string, name: string): LocatedEngine {
 }
 
 /** A context without certificates is used without TLS. */
-function contextTls(folder: string, id: string): EngineTls | undefined {
+function contextTls(folder: string, id: string): Pem | undefined {
   try {
     return readTls(join(folder, 'contexts/tls', id, 'docker'));
   } catch {
@@ -82,13 +85,13 @@ function contextTls(folder: string, id: string): EngineTls | undefined {
   }
 }
 
-function readTls(folder: string): EngineTls {
+function readTls(folder: string): Pem {
   try {
-    const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => readFileSync(join(folder, `${name}.pem`)));
-    return { ca: ca!, cert: cert!, key: key! };
+    const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => join(folder, `${name}.pem`));
+    return readTlsFiles({ ca, cert, key });
   } catch (error) {
     throw new EngineError(
-      `cannot read a certificate for the Docker engine: ${(error as Error).message}; set DOCKER_CERT_PATH to the directory with ca.pem, cert.pem and key.pem, or unset DOCKER_TLS_VERIFY`,
+      `cannot read a certificate for the Docker engine: ${((error as Error).cause as Error).message}; set DOCKER_CERT_PATH to the directory with ca.pem, cert.pem and key.pem, or unset DOCKER_TLS_VERIFY`,
     );
   }
 }

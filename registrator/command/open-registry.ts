@@ -2,11 +2,13 @@
 import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../client/client.ts';
+import { type Credentials, currentPassword } from '../../client/login.ts';
+import { pemOptions } from '../../host/pem.ts';
 import { EtcdRegistry } from '../write/etcd-registry.ts';
 import { RedisRegistry } from '../write/redis-registry.ts';
 import type { Registry } from '../write/registry.ts';
-import { type Environment, UsageError } from './context.ts';
-import { openStore, type StoreFlags, storeSettings } from './store-flags.ts';
+import { UsageError } from './context.ts';
+import { openStore, type StoreSettings, storeForOthers } from './store-flags.ts';
 
 const RETRY_MS_MAX = 2_000;
 /** Limit on the wait for a server that does not close its side. */
@@ -16,23 +18,27 @@ export interface OpenedRegistry {
   readonly registry: Registry;
   /** For parts of the agent that follow keys of other hosts; undefined for Redis. */
   readonly client: Client | undefined;
+  /** Connects to the same store with a caller's credentials. */
+  readonly connect: (credentials: Credentials) => Client;
   close(): void;
 }
 
 /** Rejects with a UsageError if a flag or variable cannot be used. */
-export async function openRegistry(flags: StoreFlags, env: Environment): Promise<OpenedRegistry> {
-  const settings = storeSettings(flags, env);
+export async function openRegistry(settings: StoreSettings): Promise<OpenedRegistry> {
   const [url, ...others] = settings.endpoints;
+  const connect = storeForOthers(settings);
   if (!settings.endpoints.some((endpoint) => /^rediss?:/i.test(endpoint))) {
-    const client = openStore(flags, env);
-    return { registry: new EtcdRegistry(client), client, close: () => client.close() };
+    const client = openStore(settings);
+    return { registry: new EtcdRegistry(client), client, connect, close: () => client.close() };
   }
   if (others.length > 0)
     throw new UsageError('--endpoints: a Redis registry is one server, like redis://10.0.0.5:6379');
   const options = redisOptions(url!, settings);
   const { Redis } = await import('ioredis');
   const redis = new Redis(options);
-  return { registry: new RedisRegistry(redis), client: undefined, close: () => redis.disconnect() };
+  // Picks up renewed certificates and passwords.
+  redis.on('reconnecting', () => Object.assign(redis.options, redisOptions(url!, settings)));
+  return { registry: new RedisRegistry(redis), client: undefined, connect, close: () => redis.disconnect() };
 }
 
 /**
@@ -41,7 +47,7 @@ export async function openRegistry(flags: StoreFlags, env: Environment): Promise
  */
 export function redisOptions(
   text: string,
-  { user, password, tls }: Pick<ReturnType<typeof storeSettings>, 'user' | 'password' | 'tls'>,
+  { user, password, tls }: Pick<StoreSettings, 'user' | 'password' | 'tls'>,
 ): RedisOptions {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || url.hostname === '' || !/^(?:\/\d*)?$/.test(url.pathname)) {
@@ -50,7 +56,7 @@ export function redisOptions(
   }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   const username = decodeURIComponent(url.username) || user;
-  const secret = decodeURIComponent(url.password) || password;
+  const secret = decodeURIComponent(url.password) || currentPassword(password);
   return {
     host,
     port: Number(url.port || 6379),
@@ -59,7 +65,11 @@ export function redisOptions(
     ...(secret === undefined ? {} : { password: secret }),
     ...(url.protocol === 'rediss:' && {
       // TLS has no server names that are addresses. Node then compares the address with the certificate.
-      tls: { ...tls, rejectUnauthorized: !tls?.insecureSkipVerify, ...(isIP(host) === 0 && { servername: host }) },
+      tls: {
+        ...pemOptions(tls),
+        rejectUnauthorized: !tls?.insecureSkipVerify,
+        ...(isIP(host) === 0 && { servername: host }),
+      },
     }),
     // Commands fail with the connection, and the agent repeats them.
     maxRetriesPerRequest: 0,

@@ -23,7 +23,7 @@ import { type OpenedRegistry, openRegistry } from './open-registry.ts';
 import { openServers } from './open-servers.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { StopSignals, untilSignal } from './stop-signals.ts';
-import { type StoreFlags, storeForOthers } from './store-flags.ts';
+import { type StoreFlags, storeSettings } from './store-flags.ts';
 import { each, hostOrDomain, listenAddress, percentage, stopPolicy, wholeNumber } from './values.ts';
 
 export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags {
@@ -163,13 +163,13 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Cli
   const fault = folderFault(options.files);
   // A running agent waits for the folder.
   if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
-  const store = await openRegistry(flags, env);
+  const store = await openRegistry(storeSettings(flags, env, log));
   try {
     if (flags.dryRun) {
       const run = (signal: AbortSignal) => preview(flags, options, store, log, context, signal);
       return await untilSignal(context.signals ?? process, run);
     }
-    return await follow(flags, options, store, log, env, context);
+    return await follow(flags, options, store, log, context);
   } finally {
     store.close();
   }
@@ -216,7 +216,6 @@ async function follow(
   options: AgentOptions,
   store: OpenedRegistry,
   log: CountingLog,
-  env: Environment,
   context: CliContext,
 ): Promise<number> {
   const signals = context.signals ?? process;
@@ -228,8 +227,7 @@ async function follow(
   const { registry } = store;
   const records = store.client !== undefined;
   const agent = await startAgent({ ...options, sources, overridden }, { registry, records, log });
-  const connect = storeForOthers(flags, env);
-  const parts = { agent, api, store: store.client, connect, log };
+  const parts = { agent, api, store: store.client, connect: store.connect, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
     await agent.close({ kind: 'keep' });
     throw error;

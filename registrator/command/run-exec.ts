@@ -5,7 +5,7 @@ import { type ExecOptions, runExec } from '../exec/exec.ts';
 import { type CliContext, type Environment, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
-import type { StoreFlags } from './store-flags.ts';
+import { type StoreFlags, storeSettings } from './store-flags.ts';
 import { attribute, duration, keyPart, wholeNumber } from './values.ts';
 
 export interface ExecFlags extends ServiceFlags, StoreFlags {
@@ -64,12 +64,13 @@ export async function runWrapped(
   if (flags.id !== undefined) options.id = flags.id;
   if (flags.killAfter !== undefined) options.killAfterMs = flags.killAfter;
   if (context.onChange !== undefined) options.onChange = context.onChange;
-  const store = await openRegistry(flags, env);
+  const log = makeLog(context, flags);
+  const store = await openRegistry(storeSettings(flags, env, log));
   try {
     return await runExec(options, {
       registry: store.registry,
       records: store.client !== undefined,
-      log: makeLog(context, flags),
+      log,
       signals: context.signals ?? process,
       ...(context.stdio === undefined ? {} : { stdio: context.stdio }),
       ...(context.onReady === undefined ? {} : { onReady: context.onReady }),

@@ -2,13 +2,14 @@
  * Flags for the connection to the store. Names and meanings are etcdctl's, and each flag is also a variable
  * ETCDCTL_<NAME>.
  */
-import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { Client } from '../../client/client.ts';
 import type { Credentials } from '../../client/login.ts';
 import { agentName } from '../../client/own-name.ts';
+import type { TlsOptions } from '../../client/tls.ts';
 import { RosterError } from '../../core/errors.ts';
-import { messageOf } from '../../host/log.ts';
+import { type ReloadOptions, readPasswordFile, readTlsFiles } from '../../host/credential-files.ts';
+import { type Logger, messageOf } from '../../host/log.ts';
 import { isOn } from '../metadata/settings.ts';
 import { type Environment, UsageError } from './context.ts';
 import { readWith } from './values.ts';
@@ -19,6 +20,7 @@ export interface StoreFlags {
   endpoints?: string[];
   user?: string;
   password?: string;
+  passwordFile?: string;
   authJwtToken?: string;
   cacert?: string;
   cert?: string;
@@ -36,6 +38,7 @@ export function addStoreFlags(command: Command): Command {
     )
     .option('--user <name:password>', 'log in as this user')
     .option('--password <password>', 'password, if not given in --user')
+    .option('--password-file <file>', 'file with the password, read at each login')
     .option('--auth-jwt-token <token>', 'signed token, instead of user and password')
     .option('--cacert <file>', "CA certificates that verify the store's certificate")
     .option('--cert <file>', 'client certificate')
@@ -43,50 +46,48 @@ export function addStoreFlags(command: Command): Command {
     .option('--insecure-skip-tls-verify', "do not verify the store's certificate; for tests only");
 }
 
-export interface StoreSettings {
+export interface StoreSettings extends Credentials {
   readonly endpoints: string[];
-  readonly user?: string;
-  readonly password?: string;
-  readonly token?: string;
-  readonly tls?: { ca?: Buffer; cert?: Buffer; key?: Buffer; insecureSkipVerify?: boolean };
+  readonly tls?: TlsOptions;
 }
 
 /**
- * Combines the flags with the variables, and reads the certificates.
+ * Combines the flags with the variables, and reads the certificates and the password.
  * @throws UsageError if a flag or variable cannot be used
  */
-export function storeSettings(given: StoreFlags, env: Environment): StoreSettings {
+export function storeSettings(given: StoreFlags, env: Environment, log: Logger): StoreSettings {
   const flags = withVariables(given, env);
-  const [ca, cert, key] = (['cacert', 'cert', 'key'] as const).map((name) => readPem(flags[name], name));
-  if ((cert === undefined) !== (key === undefined)) throw new UsageError('--cert and --key must be set together');
-  const insecureSkipVerify = flags.insecureSkipTlsVerify ?? false;
-  const tls = {
-    ...(ca && { ca }),
-    ...(cert && { cert }),
-    ...(key && { key }),
-    ...(insecureSkipVerify && { insecureSkipVerify }),
-  };
+  const { cacert: ca, cert, key, insecureSkipTlsVerify: insecureSkipVerify } = flags;
+  const reloading = { onProblem: (message: string) => log.warn({}, message) };
+  const labels = { ca: '--cacert', cert: '--cert', key: '--key' };
+  const pem = asUsageError(() => readTlsFiles({ ca, cert, key }, { ...reloading, labels }));
+  if ((pem.cert === undefined) !== (pem.key === undefined))
+    throw new UsageError('--cert and --key must be set together');
+  const tls = { ...pem, ...(insecureSkipVerify && { insecureSkipVerify }) };
   return {
     endpoints: flags.endpoints ?? [DEFAULT_ENDPOINT],
-    ...identity(flags),
+    ...identity(flags, reloading),
     ...(Object.keys(tls).length === 0 ? {} : { tls }),
   };
 }
 
 /** @throws UsageError if a flag or variable cannot be used */
-export function openStore(flags: StoreFlags, env: Environment): Client {
-  try {
-    return new Client({ ...storeSettings(flags, env), author: agentName('registrator') });
-  } catch (error) {
-    throw error instanceof RosterError ? new UsageError(error.message) : error;
-  }
+export function openStore(settings: StoreSettings): Client {
+  return asUsageError(() => new Client({ ...settings, author: agentName('registrator') }));
 }
 
 /** Returns a function that connects to the same store as somebody else. */
-export function storeForOthers(flags: StoreFlags, env: Environment): (credentials: Credentials) => Client {
-  const { endpoints: list, tls } = storeSettings(flags, env);
+export function storeForOthers({ endpoints: list, tls }: StoreSettings): (credentials: Credentials) => Client {
   const author = agentName('registrator');
   return (credentials) => new Client({ endpoints: list, ...(tls && { tls }), author, ...credentials });
+}
+
+function asUsageError<T>(attempt: () => T): T {
+  try {
+    return attempt();
+  } catch (error) {
+    throw error instanceof RosterError ? new UsageError(error.message) : error;
+  }
 }
 
 function withVariables(flags: StoreFlags, env: Environment): StoreFlags {
@@ -94,6 +95,7 @@ function withVariables(flags: StoreFlags, env: Environment): StoreFlags {
   const found = {
     user: flags.user ?? text('USER'),
     password: flags.password ?? text('PASSWORD'),
+    passwordFile: flags.passwordFile ?? text('PASSWORD_FILE'),
     authJwtToken: flags.authJwtToken ?? text('AUTH_JWT_TOKEN'),
     cacert: flags.cacert ?? text('CACERT'),
     cert: flags.cert ?? text('CERT'),
@@ -112,23 +114,20 @@ function withVariables(flags: StoreFlags, env: Environment): StoreFlags {
   return Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined));
 }
 
-function identity({ user, password, authJwtToken }: StoreFlags): { user?: string; password?: string; token?: string } {
+function identity({ user, password, passwordFile, authJwtToken }: StoreFlags, reloading: ReloadOptions): Credentials {
   if (authJwtToken !== undefined) return { token: authJwtToken };
+  if (passwordFile !== undefined) {
+    if (user === undefined || user.includes(':') || password !== undefined) {
+      throw new UsageError('--password-file needs --user NAME, and no other password');
+    }
+    return { user, password: asUsageError(() => readPasswordFile(passwordFile, reloading)) };
+  }
   if (user === undefined) return {};
   if (password !== undefined) return { user, password };
   const colon = user.indexOf(':');
   if (colon < 0)
     throw new UsageError(`the password of user "${user}" is missing: set --user ${user}:PASSWORD or --password`);
   return { user: user.slice(0, colon), password: user.slice(colon + 1) };
-}
-
-function readPem(file: string | undefined, flag: string): Buffer | undefined {
-  if (file === undefined) return undefined;
-  try {
-    return readFileSync(file);
-  } catch (error) {
-    throw new UsageError(`cannot read the file of --${flag}: ${messageOf(error)}`);
-  }
 }
 
 function endpoints(text: string): string[] {

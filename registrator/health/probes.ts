@@ -172,7 +172,9 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
       const channel = new Channel({
         address: { host: address, port },
         authority: serverName ?? `${isIPv6(address) ? `[${address}]` : address}:${port}`,
-        tls: tls ? { rejectUnauthorized: !skipVerify, ...(serverName && { servername: serverName }) } : undefined,
+        tls: tls
+          ? () => ({ rejectUnauthorized: !skipVerify, ...(serverName && { servername: serverName }) })
+          : undefined,
         direct: true,
       });
       const deadline = Date.now() + timeoutMs;

@@ -534,7 +534,7 @@ describe('the renderer, on a real store', () => {
     expect(await run('--client-ca-keys', '/no/such.pem')).toBe(2);
     expect(complaints.map((text) => text.split('\n')[0])).toEqual([
       expect.stringMatching(/^roster confd: --node: /),
-      expect.stringMatching(/^roster confd: --client-ca-keys: ENOENT/),
+      expect.stringMatching(/^roster confd: cannot read --client-ca-keys: ENOENT/),
     ]);
   });
 

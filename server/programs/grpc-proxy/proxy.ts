@@ -12,6 +12,7 @@ import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { RangeRequest } from '../../../core/wire/messages.ts';
 import type { Method, UnaryMethod } from '../../../grpc/call/service.ts';
+import type { Pem } from '../../../host/pem.ts';
 import { ClientListeners, type ListenerFlags } from '../../api/listeners/client-listeners.ts';
 import { counted } from '../../api/monitoring/call-counts.ts';
 import { electionMethods } from '../../api/rpc/election.ts';
@@ -59,7 +60,7 @@ const HEALTH_TIMEOUT_MS = 1000;
 
 /** Throws UsageError or RosterError if flags, files or the port cannot be used. */
 export async function startProxy(flags: ProxyFlags, log: Logger): Promise<RunningProxy> {
-  const tls = storeTls(flags);
+  const tls = storeTls(flags, log);
   const endpoints = await endpointsOf(flags);
   const client = { endpoints, ...(tls === undefined ? {} : { tls }) };
   // The objects made of a response take several times its size.
@@ -169,15 +170,19 @@ async function health(upstream: Upstream): Promise<string> {
   }
 }
 
-function storeTls(flags: ProxyFlags) {
-  const tls = upstreamTls({
+function storeTls(flags: ProxyFlags, log: Logger) {
+  const check = ({ cert }: Pem): void => {
+    if (cert !== undefined) rejectCommonName(flags.cert, cert);
+  };
+  const files = {
     cert: flags.cert,
     key: flags.key,
     caCert: flags.cacert,
     insecureSkipVerify: flags['insecure-skip-tls-verify'],
     insecureTransport: true,
-  });
-  if (tls?.cert !== undefined) rejectCommonName(flags.cert, tls.cert);
+  };
+  const tls = upstreamTls(files, { check, onProblem: (message) => log.warn({}, message) });
+  if (tls !== undefined) check(tls);
   return tls;
 }
 

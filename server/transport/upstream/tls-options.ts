@@ -1,7 +1,7 @@
-/** TLS options for connections to another store, from the files that the flags name. The files are read once. */
-import { readFileSync } from 'node:fs';
+/** TLS options for connections to another store, from the files that the flags name. */
 import type { TlsOptions } from '../../../client/tls.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { readTlsFiles, type TlsFileOptions } from '../../../host/credential-files.ts';
 
 export interface UpstreamTlsFiles {
   /** Paths; '' if not configured. */
@@ -16,21 +16,10 @@ export interface UpstreamTlsFiles {
 /**
  * Undefined if endpoints without a scheme are dialed without TLS. Throws a RosterError that names the unreadable file.
  */
-export function upstreamTls(files: UpstreamTlsFiles): TlsOptions | undefined {
+export function upstreamTls(files: UpstreamTlsFiles, options?: TlsFileOptions): TlsOptions | undefined {
   const { cert, key, caCert, insecureSkipVerify, insecureTransport } = files;
   if (insecureTransport && cert === '' && caCert === '' && !insecureSkipVerify) return undefined;
-  return {
-    ...(caCert === '' ? {} : { ca: read(caCert) }),
-    ...(cert === '' ? {} : { cert: read(cert), key: read(key) }),
-    insecureSkipVerify,
-  };
-}
-
-function read(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    const text = `cannot use the TLS file ${path}: ${(error as Error).message}`;
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });
-  }
+  if (cert !== '' && key === '')
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `the certificate ${cert} needs a key`);
+  return { ...readTlsFiles({ ca: caCert, cert, key: cert && key }, options), insecureSkipVerify };
 }

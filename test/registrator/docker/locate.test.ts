@@ -41,7 +41,12 @@ it('prefers a flag to DOCKER_HOST, and that to a context', async () => {
   const env = { DOCKER_CONFIG: folder, DOCKER_HOST: 'tcp://10.0.0.8:2375', DOCKER_CONTEXT: 'far' };
   expect(locateEngine(env, 'tcp://10.0.0.7:2375')).toEqual({ docker: 'tcp://10.0.0.7:2375' });
   expect(locateEngine(env)).toEqual({ docker: 'tcp://10.0.0.8:2375' });
-  const tls = { ca: Buffer.from('ca'), cert: Buffer.from('cert'), key: Buffer.from('key') };
+  const tls = {
+    ca: Buffer.from('ca'),
+    cert: Buffer.from('cert'),
+    key: Buffer.from('key'),
+    reload: expect.any(Function),
+  };
   expect(locateEngine({ ...env, DOCKER_HOST: '' })).toEqual({ docker: 'tcp://10.0.0.9:2376', tls });
 });
 
