@@ -7,7 +7,7 @@
 export const ETCD_VERSION = '3.7.1';
 export const STORAGE_VERSION = '3.7.0';
 /** The release of Roster. A test compares it with package.json. */
-export const ROSTER_VERSION = '0.2.0';
+export const ROSTER_VERSION = '0.3.0';
 
 /** Set by packaging/bundle.mjs. */
 declare const BUILD_COMMIT: string | undefined;

@@ -1,6 +1,6 @@
 /** Builds earlier releases from the history of the repository, to run them beside this one. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -36,6 +36,9 @@ export function buildRelease(commit: string): Release {
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
   execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json'], { cwd: folder, timeout: BUILD_TIMEOUT_MS });
+  // Since 0.2.0, worker threads exist only as bundles.
+  const bundle = join(folder, 'packaging/bundle.mjs');
+  if (existsSync(bundle)) execFileSync(process.execPath, [bundle], { cwd: folder, timeout: BUILD_TIMEOUT_MS });
   return {
     folder,
     main: join(folder, 'dist/server/main.js'),

@@ -13,9 +13,10 @@ import { Workload } from './workload.ts';
  * watch. Each release also joins a cluster that the other one leads, and receives the whole state from it.
  */
 const RELEASES = [
-  { commit: '80910da', program: 'npm' },
-  { commit: 'c66def1', program: 'npm' },
-  { commit: '80910da', program: 'executable' },
+  { commit: '799d9692', version: '0.2.0', program: 'npm' },
+  { commit: '80910da', version: '0.1.0', program: 'npm' },
+  { commit: 'c66def1', version: '0.1.0', program: 'npm' },
+  { commit: '799d9692', version: '0.2.0', program: 'executable' },
 ];
 const PROGRESS_MS = 60_000;
 const TIMEOUT_MS = 900_000;
@@ -112,7 +113,7 @@ async function signed(cluster: Cluster, token: string): Promise<object> {
   }
 }
 
-for (const { commit, program } of RELEASES) {
+for (const { commit, version, program } of RELEASES) {
   const current = program === 'npm' ? rosterMain : findExecutable();
   it.skipIf(!hasRelease(commit) || current === undefined)(
     `members go from ${commit} to this release (${program}) and back`,
@@ -151,10 +152,8 @@ for (const { commit, program } of RELEASES) {
         const token = cluster.token!;
         const author = await signed(cluster, token);
         expect(author).toMatchObject({ name: 'root', kind: 'USER', reason: 'upgrade' });
-        const back = { action: 'ENABLE', version: '0.1.0' };
-        expect(await ask(cluster.members[0]!, 'maintenance/downgrade', back, token)).toMatchObject({
-          version: '0.1.0',
-        });
+        const back = { action: 'ENABLE', version };
+        expect(await ask(cluster.members[0]!, 'maintenance/downgrade', back, token)).toMatchObject({ version });
         await visit(old);
         for (const member of [...cluster.members]) {
           await restart(member, old);
