@@ -15,11 +15,11 @@ import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { textOf } from '../text/entry.ts';
 import { untilAnswered } from '../until-answered.ts';
-import type { OpenedLayers } from '../sealed/open-layers.ts';
 import type { Instance } from './canary.ts';
 import type { FollowedReleases } from './followed-releases.ts';
 import { type ConfigTree, isOption, mergeLayers } from './layers.ts';
-import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
+import type { StandardSchema } from './standard-schema.ts';
+import { validate, validateDecrypted } from './validation.ts';
 
 /** Limit on the layers, below the limit of etcd on the operations of a transaction. */
 export const LAYERS_MAX = 100;
@@ -143,25 +143,20 @@ export class Config<T = ConfigTree> extends Live<T> {
     return new FollowedReleases(this.#client, this.#prefixes, this.#instance);
   }
 
-  protected async interpret(snapshot: Snapshot): Promise<T> {
-    const { layers, hidden } = await this.#opened(snapshot);
-    const tree = mergeLayers(layers);
-    if (this.#schema === undefined) return tree as T;
-    const result = await this.#schema['~standard'].validate(tree);
-    if (result.issues === undefined) return result.value;
-    const reasons = result.issues.map((issue) => hidden(explain(issue, layers)));
-    if (layers.every(({ values }) => Object.keys(values).length === 0)) {
-      reasons.unshift(`there are no keys below ${layers.map(({ prefix }) => prefix).join(' or ')}`);
-    }
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `the configuration is not valid: ${reasons.join('; ')}`);
+  protected async interpret({ layers }: Snapshot): Promise<T> {
+    const decrypted = await this.#decrypt(layers);
+    if (this.#schema === undefined) return mergeLayers(decrypted ?? layers) as T;
+    return decrypted === undefined
+      ? validate(this.#schema, layers)
+      : validateDecrypted(this.#schema, decrypted, layers);
   }
 
-  /** The file for a snapshot and the reports only ever have the sealed texts. */
-  async #opened(snapshot: Snapshot): Promise<OpenedLayers> {
-    if (this.#secretKeyFile === undefined) return { layers: snapshot.layers, hidden: (text) => text };
+  /** Undefined if nothing was decrypted. The snapshot file and the reports only ever have the encrypted values. */
+  async #decrypt(layers: Snapshot['layers']): Promise<Snapshot['layers'] | undefined> {
+    if (this.#secretKeyFile === undefined) return undefined;
     // Most programs do not need it.
     const { openLayers } = await import('../sealed/open-layers.ts');
-    return openLayers(snapshot.layers, this.#secretKeyFile);
+    return openLayers(layers, this.#secretKeyFile);
   }
 
   /** Called before the key file is read, so that no change after that is missed. */
@@ -243,11 +238,4 @@ function instanceOf({ instance, labels }: ConfigOptions<unknown>): Instance | un
 function folderOf(prefix: string): string {
   if (typeof prefix !== 'string') throw wrong('prefix', 'a string', prefix);
   return prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`;
-}
-
-/** Names the key in the store that has caused an issue. */
-function explain({ message, path = [] }: SchemaIssue, layers: Snapshot['layers']): string {
-  const name = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('/');
-  const layer = layers.findLast(({ values }) => Object.hasOwn(values, name));
-  return `${layer?.prefix ?? ''}${name === '' ? 'all keys' : name}: ${message}`;
 }

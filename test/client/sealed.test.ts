@@ -1,7 +1,9 @@
 import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { z } from 'zod';
 import { connect, type RosterClient } from '../../client/index.ts';
 import { addSecretKey, keysChanged, readSecretKeys, stampOf } from '../../client/sealed/key-file.ts';
 import { SecretKeys } from '../../client/sealed/secret-keys.ts';
@@ -200,11 +202,38 @@ describe('client.config with a key file', () => {
     expect(config.value).toEqual({ password: 'p4ss' });
     const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
     await client.put('/config/web/password', (await seal('abc')).stdout.trimEnd());
-    expect((await problem).message).toContain('/config/web/password: (sealed) is too short');
+    expect((await problem).message).toContain('/config/web/password: the reason is hidden');
     config.close();
     await expect.poll(() => readFile(snapshot, 'utf8').catch(() => '')).toContain('sealed(');
     expect(await readFile(snapshot, 'utf8')).not.toContain('p4ss');
     expect((await client.config('/config/web/')).value).toEqual({ password: expect.stringMatching(/^sealed\(/) });
+  });
+
+  const failing = (issue: (secret: string) => { message: string; path?: string[] }) =>
+    z.string().superRefine((text, context) => {
+      if (!text.startsWith('[')) context.addIssue({ code: 'custom', ...issue(text) });
+    });
+  it.each([
+    [
+      'an exception',
+      z.string().transform((text) => JSON.parse(text)),
+      'the schema threw an error; the reason is hidden',
+    ],
+    ['a part', failing((text) => ({ message: text.slice(0, 7) })), '/token: the reason is hidden'],
+    ['an encoding', failing((text) => ({ message: btoa(text) })), '/token: the reason is hidden'],
+    ['a path', failing((text) => ({ message: 'unknown', path: [text] })), '/token: the reason is hidden'],
+    ['a fixed message', failing(() => ({ message: 'expected a list' })), '/token: expected a list'],
+  ])('reports no decrypted text when the schema fails with %s', async (name, token, expected) => {
+    const instance = name.replaceAll(' ', '-');
+    const prefix = `/config/${instance}/`;
+    await client.put(`${prefix}token`, (await seal('["first"]')).stdout.trimEnd());
+    const config = await client.config(prefix, { secretKeyFile: file, instance, schema: z.object({ token }) });
+    const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
+    await client.put(`${prefix}token`, (await seal('hunter2-Xq7')).stdout.trimEnd());
+    const report = () => client.get(`/_roster/programs/${instance}`);
+    await expect.poll(report).toContain(expected);
+    expect(`${inspect(await problem)} ${await report()}`).not.toMatch(/hunter2|aHVudGVy/);
+    config.close();
   });
 
   it("opens Spring's values, and goes on when the mode of the file is mended", async () => {
