@@ -114,7 +114,8 @@ export class LastingStream<Req extends object, Res extends object> {
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       if (!signal.aborted) this.#owner.unreachable?.(error);
-      return error;
+      if (!this.#endpoints.login.isRotating(error)) return error;
+      return otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error });
     }
   }
 }

@@ -27,6 +27,7 @@ export class Login {
   readonly #password: Credentials['password'];
   #token: string | undefined;
   #done: boolean;
+  #hasSucceeded = false;
   #underWay: Promise<void> | undefined;
 
   constructor({ user, password, token }: Credentials) {
@@ -72,6 +73,12 @@ export class Login {
       if (error.code !== 'AuthNotEnabled') throw error;
     }
     this.#done = true;
+    this.#hasSucceeded = true;
+  }
+
+  /** Whether `error` may end by itself, because the password has changed in the store but not yet in its file. */
+  isRotating(error: RosterError): boolean {
+    return error.code === 'AuthFailed' && this.#hasSucceeded && typeof this.#password === 'function';
   }
 
   /**

@@ -122,6 +122,8 @@ export class WatchHub implements WatchHost {
     const watch = this.#byId.get(response.watch_id);
     if (watch === undefined) return;
     if (response.canceled && response.compact_revision === 0) {
+      // A password change ends the watches of earlier tokens.
+      if (this.#tokenIsOld(response)) return;
       // The server has already removed the watch, so it need not be cancelled. After a compaction it must be: etcd
       // still counts the watch as one that is behind, and sends no progress on this stream until it is cancelled.
       this.#byId.delete(response.watch_id);

@@ -77,6 +77,7 @@ it('the agent, the renderer, rosterctl and the library reconnect to the store', 
     const login = ['--cacert', path('ca'), '--cert', path('cert'), '--key', path('key'), '--user', 'root:old'];
     const passwd = ['--endpoints', url, ...login, 'user', 'passwd', 'root', '--interactive=false'];
     expect(await rosterctl(passwd, { stdin: 'new\n' })).toMatchObject({ code: 0 });
+    await expect.poll(() => watch.text).toContain('authentication failed');
     await kill(member.child);
     issue(pem.other.cert, pem.other, 'new');
     roster(serve);
