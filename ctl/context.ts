@@ -99,6 +99,7 @@ export class Context {
   #Client: typeof Client | undefined;
   #client: Client | undefined;
   #reason = '';
+  readonly #warned = new Set<string>();
 
   constructor(io: Io, afterDashes?: readonly string[]) {
     this.io = io;
@@ -179,6 +180,12 @@ export class Context {
 
   warn(line: string): void {
     this.io.stderr.write(textToBytes(`${line}\n`));
+  }
+
+  /** For commands that read the same keys repeatedly. */
+  warnOnce(line: string): void {
+    if (!this.#warned.has(line)) this.warn(line);
+    this.#warned.add(line);
   }
 
   /** What to do about `error`, if there is anything. */

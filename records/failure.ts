@@ -1,8 +1,9 @@
 /**
  * Why instances of services fail. The agent of an instance writes a record when its checks begin to fail, and removes it
- * when they pass, so these keys are the list of all failing instances. The console reads them, so this file imports
- * nothing.
+ * when they pass, so these keys are the list of all failing instances. The console reads them, so this file uses
+ * nothing of Node.js.
  */
+import { isObject, objectOf, scalarText } from './json.ts';
 
 /** A key below this prefix has `<name>/<id>` of the instance, and a {@link FailureRecord} as JSON. */
 export const FAILURES_PREFIX = '/_roster/failures/';
@@ -37,4 +38,23 @@ export interface FailureRecord {
   /** The instance stays registered, because too many of them fail at once. */
   readonly held?: true | undefined;
   readonly checks: readonly FailedCheck[];
+}
+
+/** Returns undefined if `text` is no such record. A missing text is '', so that the failure is still shown. */
+export function readFailure(text: string): FailureRecord | undefined {
+  const { since, address, agent, host, zone, held, checks } = objectOf(text);
+  if (!Array.isArray(checks)) return undefined;
+  return {
+    since: scalarText(since),
+    address: scalarText(address),
+    agent: scalarText(agent),
+    host: scalarText(host),
+    zone: scalarText(zone) || undefined,
+    held: held === true || undefined,
+    checks: checks.filter(isObject).map((each) => ({
+      check: scalarText(each.check),
+      since: scalarText(each.since),
+      output: scalarText(each.output),
+    })),
+  };
 }

@@ -13,3 +13,17 @@ export function objectOf(text: string): Readonly<Record<string, unknown>> {
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
+
+/** A field as text; '' for a list, an object, null or a missing field, on which `String` can throw. */
+export function scalarText(value: unknown): string {
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
+}
+
+export const isString = (value: unknown): value is string => typeof value === 'string';
+
+export const isOptionalString = (value: unknown): boolean => value === undefined || isString(value);
+
+export const isStringList = (value: unknown): boolean => Array.isArray(value) && value.every(isString);
+
+export const isRecordOf = (value: unknown, isItem: (item: unknown) => boolean): boolean =>
+  isObject(value) && Object.values(value).every(isItem);

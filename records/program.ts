@@ -1,5 +1,5 @@
 /** Which release of each configuration a program runs, as it says itself. The console reads these records, too. */
-import { isObject, objectOf } from './json.ts';
+import { isObject, isRecordOf, isString, objectOf } from './json.ts';
 
 /** A key below this prefix has the name of a program, unique among all, and a {@link ProgramRecord} as JSON. */
 export const PROGRAMS_PREFIX = '/_roster/programs/';
@@ -25,7 +25,7 @@ export interface ProgramRecord {
 export function readProgram(text: string): ProgramRecord | undefined {
   const { runs, refuses, labels } = objectOf(text);
   const parts = readParts(runs, refuses);
-  if (parts === undefined || !isRecordOf(labels, (value) => typeof value === 'string')) return undefined;
+  if (parts === undefined || !isRecordOf(labels, isString)) return undefined;
   return { ...parts, labels } as ProgramRecord;
 }
 
@@ -33,9 +33,6 @@ export function readParts(runs: unknown, refuses: unknown): Pick<ProgramRecord, 
   const isValid = isRecordOf(runs, (value) => typeof value === 'number') && isRecordOf(refuses, isRefusal);
   return isValid ? ({ runs, refuses } as Pick<ProgramRecord, 'runs' | 'refuses'>) : undefined;
 }
-
-const isRecordOf = (value: unknown, isItem: (item: unknown) => boolean): boolean =>
-  isObject(value) && Object.values(value).every(isItem);
 
 const isRefusal = (value: unknown): boolean =>
   isObject(value) && typeof value.release === 'number' && typeof value.why === 'string';

@@ -101,10 +101,13 @@ export function movedCanary(configuration: Configuration, release: ReleaseRecord
   };
 }
 
-/** Ends the trial: everyone runs the release, or everyone goes on with the one before. */
+/**
+ * Ends the trial: everyone runs the release, or everyone goes on with the one before. A canary whose record is
+ * damaged (`release` is undefined) can still be aborted.
+ */
 export function endedCanary(
   configuration: Configuration,
-  release: ReleaseRecord,
+  release: ReleaseRecord | undefined,
   ended: 'everyone' | 'back',
 ): Publication {
   const { prefix, record, canary } = configuration;
@@ -115,7 +118,7 @@ export function endedCanary(
     conditions: asRead(configuration),
     writes: [
       ...(ended === 'back' ? [] : [write(configurationKey(prefix), next)]),
-      write(releaseKey(prefix, number), { ...release, ended }),
+      ...(release === undefined ? [] : [write(releaseKey(prefix, number), { ...release, ended })]),
       deletion(canaryKey(prefix)),
       ...(ended === 'back' ? [] : outdated(configuration, next)),
     ],

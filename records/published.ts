@@ -3,7 +3,7 @@
  * of Node.js.
  */
 
-import { objectOf } from './json.ts';
+import { isOptionalString, isStringList, objectOf } from './json.ts';
 import { type Refusal, readParts } from './program.ts';
 
 /** Prefix of the published keys. Templates never see them. */
@@ -70,15 +70,53 @@ export interface PublishedTemplate {
   readonly refuses?: Readonly<Record<string, Refusal>>;
 }
 
+const STATES: readonly unknown[] = ['ok', 'waiting', 'failed'];
+const ON_DISK: readonly unknown[] = [undefined, 'same', 'differs', 'missing'];
+const TEXTS = [
+  'resource',
+  'template',
+  'dest',
+  'engine',
+  'error',
+  'failedAt',
+  'nextRetry',
+  'renderedAt',
+  'writtenAt',
+  'checkedAt',
+  'reload',
+  'reloadedAt',
+  'output',
+  'current',
+] satisfies (keyof PublishedTemplate)[];
+
+/** Returns undefined if `text` is no such record. */
+export function readPublished(text: string): PublishedTemplate | undefined {
+  const fields = objectOf(text);
+  const { state, onDisk, prefixes, reads = [], reloads, revision = 0, runs = {}, refuses = {} } = fields;
+  const isValid =
+    STATES.includes(state) &&
+    ON_DISK.includes(onDisk) &&
+    [prefixes, reads].every(isStringList) &&
+    [reloads, revision].every((value) => typeof value === 'number') &&
+    TEXTS.every((name) => isOptionalString(fields[name])) &&
+    readParts(runs, refuses) !== undefined;
+  return isValid ? (fields as unknown as PublishedTemplate) : undefined;
+}
+
+/** The host of the renderer that has published `key`. */
+export function publishingNode(key: string): string {
+  const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
+  return decoded(node);
+}
+
 /** Who runs which releases, by the key and value of a published template. Undefined if it is no such record. */
 export function readRenderer(
   key: string,
   text: string,
 ): (Required<Pick<PublishedTemplate, 'runs' | 'refuses'>> & { readonly node: string }) | undefined {
-  const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
   const { runs = {}, refuses = {} } = objectOf(text);
   const parts = readParts(runs, refuses);
-  return parts && { node: decoded(node), ...parts };
+  return parts && { node: publishingNode(key), ...parts };
 }
 
 function decoded(name: string): string {

@@ -2,7 +2,7 @@
  * Releases of a configuration, which is all keys below a prefix. `rosterctl config publish` writes these records, and
  * clients and the console read them.
  */
-import { isObject, objectOf } from './json.ts';
+import { isObject, isOptionalString, isRecordOf, isString, objectOf } from './json.ts';
 
 export { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './release-keys.ts';
 
@@ -33,6 +33,9 @@ export interface CanaryRecord {
   readonly labels?: Readonly<Record<string, string>>;
 }
 
+/** Begins the name of a value whose key is not UTF-8, or begins with this text itself. */
+export const BASE64_NAME = 'base64:';
+
 /** Text, or any bytes. */
 export type ReleasedValue = string | { readonly base64: string };
 
@@ -62,26 +65,23 @@ export interface ReleaseRecord {
 /** Returns undefined if `text` is no such record: anybody may write there. */
 export function readConfiguration(text: string): ConfigurationRecord | undefined {
   const { release, previous, last } = objectOf(text);
-  if (![release, previous, last].every((number) => Number.isSafeInteger(number) && (number as number) >= 0)) {
-    return undefined;
-  }
-  return { release: release as number, previous: previous as number, last: last as number };
+  return isCount(release) && isCount(previous) && isCount(last) ? { release, previous, last } : undefined;
 }
 
 /** Returns undefined if `text` is no such record. */
 export function readCanary(text: string): CanaryRecord | undefined {
   const { release, upTo, labels } = objectOf(text);
-  if (typeof release !== 'number') return undefined;
+  if (!isCount(release)) return undefined;
   if (typeof upTo === 'string') return { release, upTo };
-  return isObject(labels) ? { release, labels: labels as Readonly<Record<string, string>> } : undefined;
+  return isRecordOf(labels, isString) ? { release, labels: labels as Readonly<Record<string, string>> } : undefined;
 }
 
 /** Returns undefined if `text` is no such record. */
 export function readRelease(text: string): ReleaseRecord | undefined {
   const { message, by, at, on, again, applied, hashes = {}, canary, ended, values } = objectOf(text);
-  if (![message, by, at].every((field) => typeof field === 'string') || typeof on !== 'number') return undefined;
-  if (!['undefined', 'number'].includes(typeof again) || !isObject(values)) return undefined;
-  if (!isObject(hashes) || ![...Object.values(values), ...Object.values(hashes)].every(isValue)) return undefined;
+  if (![message, by].every(isString) || !isString(at) || Number.isNaN(Date.parse(at))) return undefined;
+  if (!isCount(on) || (again !== undefined && !isCount(again))) return undefined;
+  if (![applied, canary, ended].every(isOptionalString) || !areValues(values) || !areValues(hashes)) return undefined;
   const own = applied === undefined ? {} : { applied, hashes };
   const record = { message, by, at, on, again, ...own, canary, ended, values };
   return Object.fromEntries(
@@ -89,6 +89,22 @@ export function readRelease(text: string): ReleaseRecord | undefined {
   ) as unknown as ReleaseRecord;
 }
 
-function isValue(value: unknown): value is ReleasedValue {
-  return typeof value === 'string' || (isObject(value) && typeof value.base64 === 'string');
+const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+
+function areValues(values: unknown): boolean {
+  return isObject(values) && Object.entries(values).every(([name, value]) => isName(name) && isValue(value));
+}
+
+const isName = (name: string): boolean => !name.startsWith(BASE64_NAME) || isBase64(name.slice(BASE64_NAME.length));
+
+const isValue = (value: unknown): boolean =>
+  isString(value) || (isObject(value) && isString(value.base64) && isBase64(value.base64));
+
+function isBase64(text: string): boolean {
+  try {
+    atob(text);
+    return true;
+  } catch {
+    return false;
+  }
 }

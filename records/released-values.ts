@@ -1,8 +1,5 @@
 /** The values of a release, and how they differ from the keys as they are. Keys and values have one character for each byte. */
-import type { ReleasedValue, ReleaseRecord } from './release.ts';
-
-/** In a record, the name of a key that is not UTF-8, or that begins with this text itself. */
-const BASE64 = 'base64:';
+import { BASE64_NAME, type ReleasedValue, type ReleaseRecord } from './release.ts';
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
@@ -59,11 +56,11 @@ export function drifted<V>(released: Values<V>, present: Values<V>, isSame: IsSa
 
 function nameOf(bytes: string): string {
   const text = textOf(bytes);
-  return text === undefined || text.startsWith(BASE64) ? BASE64 + btoa(bytes) : text;
+  return text === undefined || text.startsWith(BASE64_NAME) ? BASE64_NAME + btoa(bytes) : text;
 }
 
 const bytesOfName = (name: string): string =>
-  name.startsWith(BASE64) ? atob(name.slice(BASE64.length)) : bytesOf(name);
+  name.startsWith(BASE64_NAME) ? atob(name.slice(BASE64_NAME.length)) : bytesOf(name);
 
 export function bytesOf(value: ReleasedValue): string {
   if (typeof value !== 'string') return atob(value.base64);

@@ -120,7 +120,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   /** Takes the values that this program should try before others, or else those for everyone. */
   async #use(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     const trial = await this.#releases?.trialOf(snapshot, signal);
-    const refusal = trial && (await this.tried(trial));
+    const refusal = trial instanceof Error ? trial : trial && (await this.tried(trial));
     if (trial === undefined || refusal !== undefined) {
       await this.received(snapshot, () => this.#startEarlier(snapshot, signal));
     }

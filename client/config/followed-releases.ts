@@ -2,6 +2,7 @@
  * The releases of the configurations that a program follows: whether it tries one before the others, and what the store
  * is told of it.
  */
+
 import { byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type RangeRequest, RangeRequest as RangeRequestType, type ResponseOp } from '../../core/wire/messages.ts';
@@ -18,6 +19,7 @@ import { valuesByKey } from '../../records/released-values.ts';
 import { keyBytes, prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
+import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
 import { textOf } from '../text/entry.ts';
 import { type Instance, takesPart } from './canary.ts';
 import { isOption } from './layers.ts';
@@ -46,6 +48,7 @@ export class FollowedReleases {
   readonly #prefixes: readonly string[];
   readonly #instance: Instance;
   readonly #report: ProgramReport;
+  readonly #skipped = new SkippedKeys(warnOfSkipped);
   #due: readonly Due[] = [];
   #startedWith: EarlierState['runs'] | undefined;
 
@@ -69,14 +72,16 @@ export class FollowedReleases {
   read(responses: readonly ResponseOp[]): void {
     this.#due = this.#prefixes.map((prefix, i) => {
       const pairs = responses[i]!.response_range!.kvs;
-      const find = (name: string) => {
-        const key = utf8ToByteString(CONFIGURATIONS_PREFIX + prefix + name);
-        const pair = pairs.find((one) => one.key === key);
-        return pair === undefined ? '' : textOf(pair.value);
+      const find = <T>(name: string, read: (text: string) => T | undefined): T | undefined => {
+        const key = CONFIGURATIONS_PREFIX + prefix + name;
+        const pair = pairs.find((one) => one.key === utf8ToByteString(key));
+        const record = pair && read(textOf(pair.value));
+        this.#skipped.set(key, pair !== undefined && record === undefined);
+        return record;
       };
-      const canary = readCanary(find(CANARY_NAME));
+      const canary = find(CANARY_NAME, readCanary);
       const isTried = canary !== undefined && takesPart(canary, prefix, this.#instance);
-      const { release, previous } = readConfiguration(find('')) ?? { release: 0, previous: 0 };
+      const { release, previous } = find('', readConfiguration) ?? { release: 0, previous: 0 };
       return {
         prefix,
         release,
@@ -84,18 +89,22 @@ export class FollowedReleases {
         trial: isTried ? canary.release : undefined,
       };
     });
+    this.#skipped.flush();
   }
 
-  /** The state with the values that this program should try; undefined if those for everyone are its own. */
-  async trialOf(snapshot: Snapshot, signal: AbortSignal): Promise<Snapshot | undefined> {
+  /**
+   * The state with the values that this program should try, or why they are unreadable; undefined if those for everyone
+   * are its own.
+   */
+  async trialOf(snapshot: Snapshot, signal: AbortSignal): Promise<Snapshot | Error | undefined> {
     if (this.#due.every(({ trial }) => trial === undefined)) return undefined;
-    const layers = await Promise.all(
-      snapshot.layers.map(async (layer, i): Promise<Layer> => {
-        const { prefix, trial } = this.#due[i]!;
-        const record = trial === undefined ? undefined : await this.#recordOf(prefix, trial, signal);
-        return record === undefined ? layer : { prefix, values: this.#valuesOf(record, prefix) };
-      }),
-    );
+    const layers = [...snapshot.layers];
+    for (const [i, { prefix, trial }] of this.#due.entries()) {
+      if (trial === undefined) continue;
+      const record = await this.#recordOf(prefix, trial, signal);
+      if (record === undefined) return new Error(`release ${trial} of ${prefix} is missing or damaged`);
+      layers[i] = { prefix, values: this.#valuesOf(record, prefix) };
+    }
     return { revision: snapshot.revision, layers };
   }
 

@@ -89,6 +89,11 @@ export function weightOf({ state, attrs }: Pick<Instance, 'state' | 'attrs'>): n
   return Number.isInteger(weight) && weight >= 0 ? weight : 1;
 }
 
+/** Whether other hosts can use the address. A zone, as in `fe80::1%eth0`, names an interface of one host. */
+export function isInstanceAddress(text: string): boolean {
+  return isIP(text) !== 0 && !text.includes('%');
+}
+
 const port = z.int().min(1).max(65_535);
 const STATES = ['starting', 'up', 'failing', 'draining', 'maintenance'] as const satisfies readonly ServiceState[];
 const text = z.string().default('');
@@ -106,7 +111,7 @@ const hostHealth = z.object({
   ),
 });
 const document = z.object({
-  ip: z.union([z.ipv4(), z.ipv6()]),
+  ip: z.string().refine(isInstanceAddress),
   port: z.union([z.literal(0), port]),
   protocol: z.enum(PROTOCOLS).default('tcp'),
   state: z.enum(STATES).default('up'),
@@ -129,7 +134,7 @@ export function readInstance(root: string, key: string, value: string): Instance
   const [, v6, v4, digits] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(value) ?? [];
   const ip = v6 ?? v4 ?? '';
   const number = port.safeParse(Number(digits));
-  if (isIP(ip) === 0 || !number.success) return undefined;
+  if (!isInstanceAddress(ip) || !number.success) return undefined;
   const protocol = PROTOCOLS.find((one) => id.endsWith(`:${one}`)) ?? 'tcp';
   return { name, id, ip, port: number.data, protocol, state: 'up', weight: 1, tags: [], attrs: {}, addresses: {} };
 }

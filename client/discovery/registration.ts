@@ -1,5 +1,4 @@
 /** A program that registers itself as an instance of a service, in the layouts that `resolve` and the registrator's readers read. */
-import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
@@ -14,6 +13,7 @@ import {
   defaultId,
   documentOf,
   formatPlace,
+  isInstanceAddress,
   normalPrefix,
   PROTOCOLS,
   type Protocol,
@@ -83,7 +83,9 @@ export class Registration extends KeptKeys {
     const { port, address, protocol = 'tcp', layouts = Object.keys(LAYOUTS) } = options;
     checkName('name', name);
     if (!Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port', 'a number from 1 to 65535', port);
-    if (address !== undefined && isIP(address) === 0) throw wrong('address', 'an IP address', address);
+    if (address !== undefined && !isInstanceAddress(address)) {
+      throw wrong('address', 'an IP address without a zone', address);
+    }
     if (!PROTOCOLS.includes(protocol)) throw wrong('protocol', `one of ${PROTOCOLS.join(', ')}`, protocol);
     if (options.reads !== undefined) checkReads(options.reads);
     super(client, options);

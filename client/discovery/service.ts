@@ -8,6 +8,7 @@ import { follow } from '../follow.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
+import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
 import { textOf } from '../text/entry.ts';
 import { formatPlace, type Instance, readInstance } from './instance.ts';
 import { type KnownInstance, VanishGuard } from './vanish-guard.ts';
@@ -53,6 +54,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   readonly #prefixes: readonly string[];
   readonly #zone: string | undefined;
   readonly #guard: VanishGuard;
+  readonly #skipped = new SkippedKeys(warnOfSkipped);
   #expiry: NodeJS.Timeout | undefined;
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
@@ -140,14 +142,20 @@ export class Service extends Live<readonly ServiceInstance[]> {
 
   protected interpret({ layers }: Snapshot): ServiceInstance[] {
     const instances = new Map<string, Instance>();
+    const keys = new Set<string>();
     for (const { prefix, values } of layers) {
       const root = prefix.slice(0, -this.name.length - 1);
       for (const [id, text] of Object.entries(values)) {
-        const instance = readInstance(root, `${prefix}${id}`, text);
+        const key = prefix + id;
+        const instance = readInstance(root, key, text);
+        keys.add(key);
+        this.#skipped.set(key, instance === undefined);
         // Callers connect to the port.
         if (instance !== undefined && instance.port !== 0) instances.set(id, instance);
       }
     }
+    this.#skipped.retain(keys);
+    this.#skipped.flush();
     return this.#guard
       .update([...instances.values()], performance.now())
       .map((instance) => ({ ...instance, address: formatPlace(instance) }));

@@ -6,6 +6,7 @@
 import type { EtcdClient } from '../../client/api.ts';
 import { takesPart } from '../../client/config/canary.ts';
 import { keyBytes, prefixRange } from '../../client/key.ts';
+import { SkippedKeys } from '../../client/skipped-keys.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
@@ -66,6 +67,9 @@ export class FollowedReleases {
   readonly #states = new Map<string, State>();
   /** Below {@link CONFIGURATIONS_PREFIX}. */
   #records = new Map<string, string>();
+  readonly #skipped = new SkippedKeys((name, count) => {
+    this.#log.warn({ key: CONFIGURATIONS_PREFIX + name, count }, 'invalid release record skipped');
+  });
   #scopes: readonly string[] = [];
   #running: Promise<void> | undefined;
   /** Ends the present watch, because the scopes have changed. */
@@ -197,6 +201,7 @@ export class FollowedReleases {
     const { prefix } = state;
     const values = await this.#valuesOf(prefix, release, signal);
     if (typeof values === 'string') {
+      this.#log.warn({ prefix, release, why: values }, 'cannot read the canary release; using the keys');
       this.#end(prefix);
       this.#states.set(prefix, { ...state, trial: { release, refusal: values } });
       return;
@@ -215,14 +220,19 @@ export class FollowedReleases {
   #wanted(): Map<string, State> {
     const states = new Map<string, State>();
     for (const [prefix, text] of this.#records) {
-      const record = prefix.endsWith('/') && this.#isRead(prefix) ? readConfiguration(text) : undefined;
+      if (!prefix.endsWith('/') || !this.#isRead(prefix)) continue;
+      const record = readConfiguration(text);
+      this.#skipped.set(prefix, record === undefined);
       if (record === undefined) continue;
       const canaryText = this.#records.get(prefix + CANARY_NAME) ?? '';
       const canary = readCanary(canaryText);
+      this.#skipped.set(prefix + CANARY_NAME, canaryText !== '' && canary === undefined);
       const isTried = canary !== undefined && takesPart(canary, prefix, this.#instance);
       const trial = isTried ? { release: canary.release, refusal: undefined } : undefined;
       states.set(prefix, { prefix, release: record.release, trial, source: `${text}${isTried ? canaryText : ''}` });
     }
+    this.#skipped.retain(this.#records);
+    this.#skipped.flush();
     return states;
   }
 
@@ -236,7 +246,7 @@ export class FollowedReleases {
     try {
       const pair = await this.#client.get(`${RELEASES_PREFIX}${prefix}${release}`, { signal });
       const record = pair && readRelease(textOf(pair));
-      if (record === undefined) return `release ${release} is not in the store`;
+      if (record === undefined) return `release ${release} is missing or damaged`;
       const pairs = [...valuesByKey(record, utf8ToByteString(prefix))];
       return new Map(pairs.map(([key, value]) => [byteStringToUtf8(key), valueText(fromByteString(value))]));
     } catch (error) {

@@ -1,5 +1,7 @@
 /** One instance of a service, put together from its keys, the record of its agent, and what operators have decided. */
+
 import type { FailedCheck, FailureRecord } from '../../records/failure.ts';
+import { scalarText } from '../../records/json.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Decision } from '../store/overrides.ts';
@@ -62,12 +64,12 @@ export function documentOf(pair: Pair): Document | undefined {
   const found = objectOf(pair) as Readonly<Record<string, unknown>> | undefined;
   if (found === undefined) return undefined;
   const { ip, port, state, weight, tags, attrs, addresses } = found;
-  const host = String(ip);
+  const host = scalarText(ip);
   return {
-    address: `${host.includes(':') ? `[${host}]` : host}:${String(port)}`,
+    address: `${host.includes(':') ? `[${host}]` : host}:${scalarText(port)}`,
     state: STATES.has(state) ? (state as State) : 'up',
     weight: typeof weight === 'number' ? weight : undefined,
-    tags: Array.isArray(tags) ? tags.map(String) : [],
+    tags: Array.isArray(tags) ? tags.map(scalarText) : [],
     attrs: texts(attrs),
     addresses: texts(addresses),
   };
@@ -75,7 +77,7 @@ export function documentOf(pair: Pair): Document | undefined {
 
 function texts(found: unknown): Record<string, string> {
   if (typeof found !== 'object' || found === null) return {};
-  return Object.fromEntries(Object.entries(found).map(([name, value]) => [name, String(value)]));
+  return Object.fromEntries(Object.entries(found).map(([name, value]) => [name, scalarText(value)]));
 }
 
 /** `parts` are all of one instance. */

@@ -1,6 +1,8 @@
 /** What agents report beside the services (`records/`): why instances fail, and which keys services read. */
+
 import { computed } from '@preact/signals';
-import { FAILURES_PREFIX, type FailureRecord } from '../../records/failure.ts';
+import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../../records/failure.ts';
+import { isString } from '../../records/json.ts';
 import { READS_PREFIX, type ReadsRecord } from '../../records/reads.ts';
 import { type Bytes, fromText, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
@@ -31,23 +33,7 @@ export function placeOf(root: Bytes, key: Bytes): { readonly name: string; reado
 
 /** Undefined if the value is not a record: anybody may write such a key. */
 export function failureOf(pair: Pair): FailureRecord | undefined {
-  const record = objectOf(pair) as Partial<FailureRecord> | undefined;
-  if (record === undefined || !Array.isArray(record.checks)) return undefined;
-  const { since, address, agent, host, zone } = record;
-  const checks = record.checks.map((each: Partial<FailureRecord['checks'][number]> | null) => ({
-    check: String(each?.check ?? ''),
-    since: String(each?.since ?? ''),
-    output: String(each?.output ?? ''),
-  }));
-  return {
-    since: String(since ?? ''),
-    address: String(address ?? ''),
-    agent: String(agent ?? ''),
-    host: String(host ?? ''),
-    zone: zone === undefined ? undefined : String(zone),
-    held: record.held === true ? true : undefined,
-    checks,
-  };
+  return readFailure(toText(pair.value) ?? '');
 }
 
 /** The keys that the instances of a service say they read, by the name of the service; with a slash at the end, all below. */
@@ -57,7 +43,7 @@ export const keysRead = computed(() => {
     const name = placeOf(READS, pair.key)?.name;
     const keys = (objectOf(pair) as Partial<ReadsRecord> | undefined)?.keys;
     if (name === undefined || !Array.isArray(keys)) continue;
-    found.set(name, [...new Set([...(found.get(name) ?? []), ...keys.map(String)])]);
+    found.set(name, [...new Set([...(found.get(name) ?? []), ...keys.filter(isString)])]);
   }
   return found;
 });

@@ -1,6 +1,6 @@
 /** The templates of all renderers, as `roster confd --publish` reports them. */
 import { computed } from '@preact/signals';
-import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../records/published.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../records/published.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { Mirror } from './mirror.ts';
@@ -59,7 +59,7 @@ function templateOf(pair: Pair): Template {
   const { key, value } = pair;
   const id = key.slice(ROOT.length);
   const [node = '', resource = ''] = id.split('/').map(decoded);
-  const template = { id, key, node, resource, value, report: reportOf(value) };
+  const template = { id, key, node, resource, value, report: readPublished(toText(value) ?? '') };
   parsed.set(pair, template);
   return template;
 }
@@ -71,31 +71,4 @@ function decoded(part: Bytes): string {
   } catch {
     return part;
   }
-}
-
-function reportOf(value: Bytes): PublishedTemplate | undefined {
-  try {
-    const found: unknown = JSON.parse(toText(value) ?? '');
-    return isReport(found) ? found : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-const STATES: readonly unknown[] = ['ok', 'waiting', 'failed'];
-const ON_DISK: readonly unknown[] = [undefined, 'same', 'differs', 'missing'];
-const TEXTS = ['template', 'dest', 'engine', 'error', 'nextRetry', 'renderedAt', 'checkedAt', 'reloadedAt', 'output'];
-
-function isReport(found: unknown): found is PublishedTemplate {
-  if (typeof found !== 'object' || found === null) return false;
-  const fields = found as Readonly<Record<string, unknown>>;
-  const { state, onDisk, prefixes, reloads, revision = 0 } = fields;
-  return (
-    STATES.includes(state) &&
-    ON_DISK.includes(onDisk) &&
-    Array.isArray(prefixes) &&
-    prefixes.every((prefix) => typeof prefix === 'string') &&
-    [reloads, revision].every((value) => typeof value === 'number') &&
-    TEXTS.every((name) => ['undefined', 'string'].includes(typeof fields[name]))
-  );
 }

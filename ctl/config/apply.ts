@@ -142,9 +142,8 @@ async function release(
   flags: ApplyFlags,
 ): Promise<void> {
   const situation = await situationOf(context, prefix);
-  const { configuration, pairs } = situation;
-  const isNew = configuration.record === undefined;
-  if (!isNew && changes.length + driftOf(situation).length === 0) {
+  const { configuration, pairs, current } = situation;
+  if (current !== undefined && changes.length + driftOf(situation).length === 0) {
     context.print('Nothing to change.');
     return;
   }

@@ -1,12 +1,11 @@
 /** The programs that tell which release they run, and the choice of those that try one first. */
 import { type Instance, shareOf, takesPart } from '../../client/config/canary.ts';
-import { prefixRange } from '../../client/key.ts';
-import { type ByteString, byteStringToUtf8, utf8ToText } from '../../core/util/bytes.ts';
+import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { PROGRAMS_PREFIX, type ProgramRecord, type Refusal, readProgram } from '../../records/program.ts';
 import { PUBLISHED_PREFIX, readRenderer } from '../../records/published.ts';
 import type { CanaryRecord } from '../../records/release.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { pagesOf } from '../more/pages.ts';
+import { readRecords } from '../more/read-records.ts';
 import { shownKey } from '../state/change-text.ts';
 
 export interface Program extends Instance {
@@ -28,17 +27,13 @@ export async function programsOf(context: Context, prefix: ByteString): Promise<
     const other = found.get(own);
     found.set(own, other === undefined ? program : joined(program, other));
   };
-  for await (const { kvs } of pagesOf(context.client, prefixRange(PROGRAMS_PREFIX), 0, context.call)) {
-    for (const { key, value } of kvs) {
-      const record = readProgram(utf8ToText(value) ?? '');
-      if (record !== undefined) add(byteStringToUtf8(key.slice(PROGRAMS_PREFIX.length)), record);
-    }
-  }
-  for await (const { kvs } of pagesOf(context.client, prefixRange(PUBLISHED_PREFIX), 0, context.call)) {
-    for (const { key, value } of kvs) {
-      const record = readRenderer(byteStringToUtf8(key), utf8ToText(value) ?? '');
-      if (record !== undefined) add(record.node, { ...record, labels: {} });
-    }
+  const applications = await readRecords(context, PROGRAMS_PREFIX, (key, text) => {
+    const record = readProgram(text);
+    return record && { ...record, own: key.slice(PROGRAMS_PREFIX.length) };
+  });
+  for (const record of applications) add(record.own, record);
+  for (const record of await readRecords(context, PUBLISHED_PREFIX, readRenderer)) {
+    add(record.node, { ...record, labels: {} });
   }
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -117,11 +117,11 @@ export async function moveCanary(
 export async function endCanary(
   context: Context,
   configuration: Configuration,
-  release: ReleaseRecord,
+  release: ReleaseRecord | undefined,
   changes: readonly Change[] | undefined,
 ): Promise<boolean> {
   const publication = endedCanary(configuration, release, changes === undefined ? 'back' : 'everyone');
-  return commit(context, publication, changes ?? [], changesOf(changes ?? [], configuration.prefix, release));
+  return commit(context, publication, changes ?? [], changesOf(changes ?? [], configuration.prefix, release ?? {}));
 }
 
 /** `changes` must still be as they were planned; `operations` make them. */

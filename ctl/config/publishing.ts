@@ -21,7 +21,7 @@ import {
 } from './publication.ts';
 import { type Outcome, type PrintFlags, showOutcome, showPlanned } from './publish-report.ts';
 import { edited, type ReleasePlan, repeated, type Situation, situationOf } from './release-plan.ts';
-import { type Place, releaseOf } from './releases.ts';
+import { findRelease, type Place, releaseOf } from './releases.ts';
 import { refuseMisfits } from './schema-check.ts';
 
 export interface PublishFlags extends PrintFlags {
@@ -157,7 +157,7 @@ async function continued(
   const release = configuration.canary!.release;
   const others = configuration.record!.release;
   if (place.release !== release) {
-    const tried = await releaseOf(context, place.prefix, release);
+    const tried = await findRelease(context, place.prefix, release);
     const done = await endCanary(context, configuration, tried, undefined);
     return done ? { kind: 'back', release: others, tried: release } : undefined;
   }
@@ -203,7 +203,9 @@ function refuseOvertaken(first: Situation, now: Situation, { changes }: ReleaseP
   if (number === first.configuration.record?.release) return;
   const revisionIn = ({ pairs }: Situation, key: ByteString) => pairs.get(key)?.mod_revision;
   if (!isRepeat && changes.every(({ key }) => revisionIn(first, key) === revisionIn(now, key))) return;
-  throw new CommandError(`${now.current!.by} has published release ${number} meanwhile: nothing was changed`);
+  throw new CommandError(
+    `${now.current?.by ?? 'somebody'} has published release ${number} meanwhile: nothing was changed`,
+  );
 }
 
 function refuseConflicts(context: Context, { conflicts }: ReleasePlan, { place, flags }: Task): void {
@@ -214,5 +216,5 @@ function refuseConflicts(context: Context, { conflicts }: ReleasePlan, { place, 
   throw failure;
 }
 
-const isAnything = ({ configuration }: Situation, { changes, conflicts, drifted }: ReleasePlan): boolean =>
-  configuration.record === undefined || changes.length + conflicts.length + drifted.length > 0;
+const isAnything = ({ current }: Situation, { changes, conflicts, drifted }: ReleasePlan): boolean =>
+  current === undefined || changes.length + conflicts.length + drifted.length > 0;

@@ -10,12 +10,12 @@ import { type Change, changeOf } from '../state/changes.ts';
 import type { Conflict } from './conflicts.ts';
 import type { Edits } from './edits.ts';
 import { overlapping } from './publication.ts';
-import { configurationOf, pairsIn, pairsOf, releaseOf } from './releases.ts';
+import { configurationOf, findRelease, pairsIn, pairsOf } from './releases.ts';
 
 export interface Situation {
   readonly configuration: Configuration;
   readonly pairs: ReadonlyMap<ByteString, KeyValue>;
-  /** The release that everyone runs. */
+  /** The release that everyone runs. Undefined if there is none yet, or its record is damaged or missing. */
   readonly current: ReleaseRecord | undefined;
 }
 
@@ -33,11 +33,14 @@ export async function situationOf(context: Context, prefix: ByteString): Promise
     const other = await overlapping(context, prefix);
     if (other !== undefined) throw overlap(prefix, other);
   }
-  return {
-    configuration,
-    pairs: await pairsIn(context, configuration),
-    current: record === undefined ? undefined : await releaseOf(context, prefix, record.release),
-  };
+  const pairs = await pairsIn(context, configuration);
+  const current = record && (await findRelease(context, prefix, record.release));
+  if (record !== undefined && current === undefined) {
+    const name = shownKey(prefix);
+    context.warnOnce(`Warning: release ${record.release} of ${name} is unreadable, so drift cannot be detected`);
+    context.warnOnce(`hint: a new release repairs this: rosterctl config publish ${name} -m WHY`);
+  }
+  return { configuration, pairs, current };
 }
 
 function overlap(prefix: ByteString, other: ByteString): CommandError {

@@ -17,6 +17,7 @@ import { textToByteString } from '../../text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../more/children.ts';
 import { pagesOf } from '../more/pages.ts';
+import { warnOfInvalidRecord } from '../more/read-records.ts';
 import { humanBytes } from '../output/text.ts';
 import { shownKey } from '../state/change-text.ts';
 import { refuseMistypedRelease } from './mistyped.ts';
@@ -62,9 +63,8 @@ export async function configurationOf(context: Context, prefix: ByteString): Pro
   const [main, trial] = responses.map(({ response_range }) => response_range!.kvs[0]);
   const record = main === undefined ? undefined : readConfiguration(textOf(main.value));
   const canary = trial === undefined ? undefined : readCanary(textOf(trial.value));
-  if ((main !== undefined && record === undefined) || (trial !== undefined && canary === undefined)) {
-    throw new CommandError(`the records below ${shownKey(configurationKey(prefix))} are damaged`);
-  }
+  if (main !== undefined && record === undefined) throw damaged(main.key);
+  if (trial !== undefined && canary === undefined) throw damaged(trial.key);
   return {
     prefix,
     record,
@@ -73,6 +73,12 @@ export async function configurationOf(context: Context, prefix: ByteString): Pro
     canaryRevision: trial?.mod_revision ?? 0,
     revision: header!.revision,
   };
+}
+
+function damaged(key: ByteString): CommandError {
+  const failure = new CommandError(`the record ${shownKey(key)} is damaged`);
+  failure.hint = `find its last valid value with rosterctl history ${shownKey(key)} --changes, and put that back`;
+  return failure;
 }
 
 /** All pairs of the configuration, at the revision at which it was read. */
@@ -95,10 +101,25 @@ export async function pairsIn(
   return pairs;
 }
 
+/** Undefined if the release is not kept, or its record is damaged. */
+export async function findRelease(
+  context: Context,
+  prefix: ByteString,
+  release: number,
+): Promise<ReleaseRecord | undefined> {
+  const [pair] = (await context.client.range({ key: releaseKey(prefix, release) }, context.call)).kvs;
+  return pair && readStoredRelease(context, pair);
+}
+
+function readStoredRelease(context: Context, { key, value }: KeyValue): ReleaseRecord | undefined {
+  const record = readRelease(textOf(value));
+  if (record === undefined) warnOfInvalidRecord(context, key);
+  return record;
+}
+
 /** Rejects with a CommandError if the release is not kept. */
 export async function releaseOf(context: Context, prefix: ByteString, release: number): Promise<ReleaseRecord> {
-  const { kvs } = await context.client.range({ key: releaseKey(prefix, release) }, context.call);
-  const record = kvs[0] === undefined ? undefined : readRelease(textOf(kvs[0].value));
+  const record = await findRelease(context, prefix, release);
   if (record !== undefined) return record;
   const kept = (await releasesOf(context, prefix)).map(([number]) => number);
   const name = shownKey(prefix);
@@ -119,7 +140,7 @@ export async function releasesOf(
   for await (const { kvs } of pagesOf(context.client, range, revision, context.call)) {
     for (const pair of kvs) {
       const name = pair.key.slice(start.length);
-      const record = /^[1-9]\d*$/.test(name) ? readRelease(textOf(pair.value)) : undefined;
+      const record = /^[1-9]\d*$/.test(name) ? readStoredRelease(context, pair) : undefined;
       if (record !== undefined) found.push([Number(name), record, pair]);
     }
   }

@@ -43,7 +43,10 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   const prefixes = args.length === 1 ? [placeOf(args[0]!).prefix] : await configurations(context);
   const rows: object[] = [];
   for (const prefix of prefixes) {
-    const situation = await situationOf(context, prefix);
+    const situation =
+      args.length === 1 ? await situationOf(context, prefix) : await situationOrWarning(context, prefix);
+    if (situation?.current === undefined) context.exitCode = DIFFERS;
+    if (situation === undefined) continue;
     if (situation.configuration.record === undefined) throw await withoutReleases(context, prefix);
     const programs = (await programsOf(context, prefix)).map((program) => ({
       ...program,
@@ -55,6 +58,17 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   }
   if (format === 'json') context.print(JSON.stringify(args.length === 1 ? rows[0] : rows));
   else if (prefixes.length === 0) context.print('There are no releases yet: rosterctl config publish PREFIX -m WHY');
+}
+
+/** One damaged configuration must not hide the others. */
+async function situationOrWarning(context: Context, prefix: ByteString): Promise<Situation | undefined> {
+  try {
+    return await situationOf(context, prefix);
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    context.warn(`Warning: skipped ${shownKey(prefix)}: ${error.message}`);
+    return undefined;
+  }
 }
 
 async function configurations(context: Context): Promise<ByteString[]> {

@@ -7,7 +7,9 @@ import type { RequestOp } from '../../client/index.ts';
 import { type ByteString, bytesEqual, fromByteString, toBase64 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { Compare, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest } from '../../core/wire/messages.ts';
+import { objectOf } from '../../records/json.ts';
 import { CommandError } from '../context.ts';
+import { shownKey } from '../state/change-text.ts';
 import { patiently } from './patience.ts';
 import type { Side } from './side.ts';
 
@@ -41,7 +43,13 @@ export class Mark {
     const found = (await side.client.range({ key: mark.#key }, side.call)).kvs[0];
     if (found !== undefined) {
       mark.#modRevision = found.mod_revision;
-      mark.standing = JSON.parse(Buffer.from(found.value).toString()) as Standing;
+      const { source, revision } = objectOf(Buffer.from(found.value).toString());
+      if (typeof source !== 'string' || typeof revision !== 'number') {
+        throw new CommandError(
+          `the progress record ${shownKey(found.key)} at ${side.name} is damaged; delete it to start over`,
+        );
+      }
+      mark.standing = { source, revision };
     }
     return mark;
   }

@@ -3,13 +3,11 @@
  * agents and renderers (`records/`), so it works with any etcd.
  */
 import type { Command } from 'commander';
-import { prefixRange } from '../../client/key.ts';
-import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { FAILURES_PREFIX, type FailureRecord } from '../../records/failure.ts';
-import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../records/published.ts';
+import { FAILURES_PREFIX, readFailure } from '../../records/failure.ts';
+import { PUBLISHED_PREFIX, publishingNode, readPublished } from '../../records/published.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { unsupported } from '../output/print.ts';
-import { pagesOf } from './pages.ts';
+import { readRecords } from './read-records.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {
@@ -39,8 +37,10 @@ async function failing(context: Context, service: string | undefined): Promise<v
   if (service?.includes('/') || service === '') {
     throw new CommandError('failing takes the name of one service', Exit.BAD_ARGUMENTS);
   }
-  const troubles = await records(context, `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`, instance);
-  if (service === undefined) troubles.push(...(await records(context, PUBLISHED_PREFIX, file)));
+  const prefix = `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`;
+  const instances = await readRecords(context, prefix, instance);
+  const files = service === undefined ? await readRecords(context, PUBLISHED_PREFIX, file) : [];
+  const troubles = [...instances, ...files.flat()];
   if (format === 'json') context.print(JSON.stringify(troubles));
   else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
   if (troubles.length > 0) throw new CommandError('');
@@ -48,45 +48,22 @@ async function failing(context: Context, service: string | undefined): Promise<v
     context.print(`No agent reports a failing ${service === undefined ? 'service' : 'instance'}.`);
 }
 
-/** Leaves out keys whose values have another form, because other programs may write below the prefix. */
-async function records(
-  context: Context,
-  prefix: string,
-  read: (path: string, record: never) => Trouble | undefined,
-): Promise<Trouble[]> {
-  const troubles: Trouble[] = [];
-  for await (const { kvs } of pagesOf(context.client, prefixRange(prefix), 0, context.call)) {
-    for (const { key, value } of kvs) {
-      try {
-        const trouble = read(byteStringToUtf8(key), JSON.parse(Buffer.from(value).toString()) as never);
-        if (trouble !== undefined) troubles.push(trouble);
-      } catch (error) {
-        if (![SyntaxError, TypeError, URIError].some((kind) => error instanceof kind)) throw error;
-      }
-    }
-  }
-  return troubles;
-}
-
-function instance(key: string, record: FailureRecord): Trouble {
+function instance(key: string, text: string): Trouble | undefined {
+  const record = readFailure(text);
+  if (record === undefined) return undefined;
   const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
   const { host, address, since, checks } = record;
-  return {
-    kind: 'service',
-    name,
-    id,
-    host,
-    address,
-    since,
-    reasons: checks.map(({ check, output }) => `${check}: ${output}`),
-  };
+  const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
+  return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
 }
 
-function file(key: string, record: PublishedTemplate): Trouble | undefined {
-  if (record.state !== 'failed') return undefined;
-  const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
-  const { dest, resource, error = '', failedAt: since } = record;
-  return { kind: 'file', name: dest ?? resource, host: decodeURIComponent(node), since, reasons: [error] };
+/** Empty if the file is not failing. */
+function file(key: string, text: string): Trouble[] | undefined {
+  const record = readPublished(text);
+  if (record === undefined) return undefined;
+  const { state, dest, resource, error = '', failedAt: since } = record;
+  if (state !== 'failed') return [];
+  return [{ kind: 'file', name: dest ?? resource, host: publishingNode(key), since, reasons: [error] }];
 }
 
 function linesOf({ name, id, host, address, since, reasons }: Trouble): string[] {

@@ -2,7 +2,9 @@
  * Chooses the address under which a port is registered. The first address rule that applies is used; by default it is
  * the host's address with the published port.
  */
+
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net';
+import { isInstanceAddress } from '../../client/discovery/instance.ts';
 import { type HostAddress, isLinkLocal, isLoopback, isWildcard } from './host.ts';
 
 export type AddressRule =
@@ -58,7 +60,7 @@ export function parseAddressRules(text: string): AddressRule[] {
   return text.split(',').map((part) => {
     const word = part.trim();
     if (word === 'host' || word === 'container') return { kind: word };
-    if (isIP(word) !== 0) return { kind: 'ip', ip: word };
+    if (isInstanceAddress(word)) return { kind: 'ip', ip: word };
     const [, kind, name] = /^(network|interface|label|cidr):(.+)$/.exec(word) ?? [];
     if (kind === 'cidr' && rangeOf(name!) !== undefined) return { kind, range: name! };
     if (kind === undefined || kind === 'cidr')
@@ -121,7 +123,7 @@ function placesOf(reach: Reach, rule: AddressRule, context: AddressContext): Pla
       return chosenPlaces(published, rule.ip, context);
     case 'label': {
       const ip = (context.labels[rule.name] ?? '').trim().replace(/\/\d+$/, '');
-      if (isIP(ip) === 0) return [];
+      if (!isInstanceAddress(ip)) return [];
       return chosenPlaces(published, ip, context);
     }
   }

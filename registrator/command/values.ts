@@ -1,7 +1,7 @@
 /** Parsers for the values of flags. Their errors say what was expected. */
-import { isIP } from 'node:net';
+
 import { InvalidArgumentError } from 'commander';
-import { normalPrefix } from '../../client/discovery/instance.ts';
+import { isInstanceAddress, normalPrefix } from '../../client/discovery/instance.ts';
 import type { StopPolicy } from '../agent.ts';
 import { durationMs } from '../metadata/duration.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
@@ -53,7 +53,7 @@ export function hostPart(text: string): string {
 }
 
 export function ipAddress(text: string): string {
-  if (isIP(text) === 0) throw new InvalidArgumentError('Expected an IPv4 or IPv6 address.');
+  if (!isInstanceAddress(text)) throw new InvalidArgumentError('Expected an IPv4 or IPv6 address without a zone.');
   return text;
 }
 

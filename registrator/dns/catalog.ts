@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../client/api.ts';
 import { type Instance, readInstance } from '../../client/discovery/instance.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
+import { SkippedKeys } from '../../client/skipped-keys.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
@@ -39,6 +40,7 @@ export class Catalog {
   readonly #byLabel = new Map<string, Set<Listed>>();
   /** By address as {@link addressHex}. */
   readonly #byAddress = new Map<string, Set<Listed>>();
+  readonly #skipped = new SkippedKeys((key, count) => this.#log.warn({ key, count }, 'invalid service record skipped'));
   #running: Promise<void> | undefined;
   #revision = 0;
   #firstRevision = 0;
@@ -150,6 +152,7 @@ export class Catalog {
   #replace(kvs: readonly KeyValue[], revision: number): void {
     const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
     for (const key of this.#byKey.keys()) if (!listed.has(key)) this.#set(key, undefined, revision);
+    this.#skipped.retain(listed);
     for (const kv of kvs) this.#apply(kv, false, revision);
     if (this.#firstRevision === 0) this.#firstRevision = revision;
     this.#advance(revision);
@@ -157,12 +160,14 @@ export class Catalog {
 
   #advance(revision: number): void {
     this.#revision = revision;
+    this.#skipped.flush();
     for (const end of this.#waiting) end();
   }
 
   #apply(kv: KeyValue, deleted: boolean, revision: number): void {
     const key = byteStringToUtf8(kv.key);
     const read = deleted ? undefined : readInstance(this.root, key, Buffer.from(kv.value).toString('utf8'));
+    this.#skipped.set(key, !deleted && read === undefined);
     const revisions = { created: kv.create_revision, modified: kv.mod_revision };
     this.#set(key, read === undefined ? undefined : { ...read, ...revisions }, revision);
   }

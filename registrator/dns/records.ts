@@ -14,6 +14,8 @@ const HEADER_BYTES = 12;
 const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES]);
 /** Limit on one text of a TXT record, in bytes. */
 const TEXT_BYTES_MAX = 255;
+/** Limit on all texts of a TXT record, in bytes: half of the largest DNS message. */
+const TXT_BYTES_MAX = 32 * 1024;
 const PRIORITY_DEFAULT = 1;
 
 /** The type of a record and its content. */
@@ -86,7 +88,17 @@ function texts({ id, tags, attrs }: Instance): string[] {
     ...tags.map((tag) => `tag=${tag}`),
     ...Object.entries(attrs).map((pair) => pair.join('=')),
   ];
-  return pairs.filter((text) => Buffer.byteLength(text) <= TEXT_BYTES_MAX);
+  const fitting: string[] = [];
+  let room = TXT_BYTES_MAX;
+  for (const text of pairs) {
+    const bytes = Buffer.byteLength(text);
+    if (bytes > TEXT_BYTES_MAX) continue;
+    room -= 1 + bytes;
+    if (room < 0) break;
+    fitting.push(text);
+  }
+  // A TXT record has at least one text (RFC 1035, 3.3.14).
+  return fitting.length === 0 ? [''] : fitting;
 }
 
 function uint16(value: number | string | undefined, otherwise: number): number {

@@ -2,8 +2,10 @@
  * Validates one service of a definition file. Field names of Consul's service definitions are accepted, too. Every
  * error names the field; unknown fields are errors, because a misspelled `check` must not go unnoticed.
  */
+
 import { isIP } from 'node:net';
 import { z } from 'zod';
+import { isInstanceAddress } from '../../client/discovery/instance.ts';
 import { READS_MAX, readKeyFault } from '../../records/reads.ts';
 import { withPort } from '../address/tagged.ts';
 import { parseStatuses } from '../health/statuses.ts';
@@ -68,7 +70,8 @@ const keyPart = z
   });
 const address = z
   .string()
-  .refine((text) => isIP(text) !== 0, { error: 'expected an IPv4 or IPv6 address, not a host name' });
+  .refine((text) => isIP(text) !== 0, { error: 'expected an IPv4 or IPv6 address, not a host name', abort: true })
+  .refine(isInstanceAddress, { error: 'expected an address without a zone (%), which other hosts cannot use' });
 /** The port of a service that has none, so that a missing one is still a mistake. */
 export const NO_PORT = 'none';
 const PORT_EXPECTED = 'expected one port from 1 to 65535, the one that clients connect to';

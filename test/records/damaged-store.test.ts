@@ -1,0 +1,232 @@
+/**
+ * A store full of mutated records of every kind, read by every reader. Each reader must survive and still see the valid
+ * records that are written last. `FC_SEED` selects other mutations, and `ROSTER_MUTATIONS` their number for each kind.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { Resolver } from 'node:dns/promises';
+import { once } from 'node:events';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { Client, connect } from '../../client/index.ts';
+import { openTab, startChromium } from '../console/chromium.ts';
+import { rosterctl } from '../ctl/run-ctl.ts';
+import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/xds/ads.ts';
+import { requirePeers } from '../support/peers.ts';
+import { freePort } from '../support/ports.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { type Kind, mutation, RELEASE, VALID } from './mutations.ts';
+
+const MUTATIONS = Number(process.env.ROSTER_MUTATIONS ?? 25);
+const RELEASE_KINDS = ['configuration', 'canary', 'release'] as const;
+
+const KEYS: Record<Kind, (i: number) => string> = {
+  address: (i) => `/catalog/shop/address-${i}`,
+  instance: (i) => `/catalog/shop/h${i}:shop:80`,
+  override: (i) => `/_roster/overrides/${i === 0 ? 'own/h:own:80' : `shop/h${i}:shop:80`}`,
+  failure: (i) => `/_roster/failures/shop/h${i + 1}:shop:80`,
+  reads: (i) => `/_roster/reads/shop/h${i}`,
+  program: (i) => `/_roster/programs/p${i}`,
+  renderer: (i) => `/_roster/renderers/h${i}/web.toml`,
+  configuration: (i) => `/_roster/config//config/configuration-${i}/`,
+  canary: (i) => `/_roster/config//config/canary-${i}/canary`,
+  release: (i) => `/_roster/releases//config/release-${i}/${1 + (i % 2)}`,
+  applied: (i) => `/roster/apply/git//config/applied//key-${i}`,
+};
+const prefixes = RELEASE_KINDS.flatMap((kind) => Array.from({ length: MUTATIONS }, (_, i) => `/config/${kind}-${i}/`));
+
+let store: RunningRoster;
+let client: Client;
+let directory: string;
+const children: ChildProcess[] = [];
+const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+
+const ctl = (command: string) => rosterctl(['--endpoints', store.endpoint, ...command.split(' ')]);
+const put = (key: string, record: object) => client.put(key, JSON.stringify(record));
+
+function start(command: string): { log: string } {
+  const args = [rosterMain, ...command.split(' '), '--endpoints', store.endpoint];
+  const child = spawn(process.execPath, args, { cwd: directory, stdio: ['ignore', 'ignore', 'pipe'] });
+  children.push(child);
+  const output = { log: '' };
+  child.stderr.on('data', (chunk) => (output.log += chunk));
+  return output;
+}
+
+/** A configuration whose release 2 is in canary on every instance. */
+async function putCanary(prefix: string): Promise<void> {
+  await Promise.all([
+    client.put(`${prefix}pool`, '10'),
+    put(`/_roster/config/${prefix}`, VALID.configuration),
+    put(`/_roster/config/${prefix}canary`, VALID.canary),
+    put(`/_roster/releases/${prefix}1`, { ...RELEASE, values: { pool: '10' } }),
+    put(`/_roster/releases/${prefix}2`, { ...RELEASE, values: { pool: '20' } }),
+  ]);
+}
+
+beforeAll(async () => {
+  store = await startRoster();
+  client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });
+  directory = await mkdtemp(join(tmpdir(), 'roster-damaged-'));
+  for (const prefix of prefixes) await putCanary(prefix);
+  for (const [kind, keyOf] of Object.entries(KEYS)) {
+    // Reports and instances are cheap to read.
+    const count = RELEASE_KINDS.includes(kind as never) ? MUTATIONS : 4 * MUTATIONS;
+    await Promise.all(fc.sample(mutation(kind as Kind), count).map((value, i) => client.put(keyOf(i), value)));
+  }
+  await putCanary('/config/good/');
+  await put('/catalog/shop/good', { ip: '127.0.0.9', port: 81, tags: ['good'] });
+});
+afterAll(async () => {
+  for (const child of children) if (child.exitCode === null && child.kill('SIGKILL')) await once(child, 'exit');
+  client?.close();
+  await store?.stop();
+  await rm(directory, { recursive: true, force: true });
+});
+
+it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
+  const [api, dns, xds] = [await freePort(), await freePort(), await freePort()];
+  const listeners = `--api 127.0.0.1:${api} --dns-listen 127.0.0.1:${dns} --xds-listen 127.0.0.1:${xds}`;
+  const agent = start(
+    `registrator --no-docker --layout json --hostname h --ip 127.0.0.1 --allow-loopback ${listeners}`,
+  );
+  const call = (path: string, init?: RequestInit) => fetch(`http://127.0.0.1:${api}${path}`, init);
+  const get = async (path: string) => {
+    const response = await call(path);
+    expect(response.status, path).toBe(200);
+    return JSON.stringify(await response.json());
+  };
+  await expect.poll(() => get('/v1/catalog/service/shop')).toContain('127.0.0.9');
+  expect(agent.log).toContain('invalid service record skipped');
+
+  // The same mutations arrive over the watch.
+  const live = fc.sample(fc.oneof(mutation('address'), mutation('instance')), 4 * MUTATIONS);
+  await Promise.all(live.map((value, i) => client.put(`/catalog/shop/live-${i}`, value)));
+  await put('/catalog/shop/last', { ip: '127.0.0.10', port: 81 });
+  await expect.poll(() => get('/v1/health/service/shop?passing')).toContain('127.0.0.10');
+  expect(await get('/sd/prometheus')).toContain('127.0.0.10:81');
+  for (const path of ['catalog/services', 'catalog/nodes', 'health/state/any', 'health/checks/shop'])
+    await get(`/v1/${path}`);
+
+  const resolver = new Resolver({ timeout: 30_000 });
+  resolver.setServers([`127.0.0.1:${dns}`]);
+  expect(await resolver.resolve4('shop.service.roster')).toContain('127.0.0.10');
+  expect(await resolver.resolveTxt('good.shop.service.roster')).toEqual([['id=good', 'tag=good']]);
+
+  const ads = new AdsClient(xds);
+  try {
+    ads.send({ type_url: ENDPOINTS, resource_names: ['shop'] });
+    expect(endpointsIn(await ads.answer(1)).shop!.join()).toContain('127.0.0.10:81');
+  } finally {
+    ads.close();
+  }
+
+  const register = (body: object) => call('/services', { method: 'POST', body: JSON.stringify(body) });
+  const zoned = await register({ name: 'printer', port: 80, ip: 'fd00::1%eth0' });
+  expect([zoned.status, await zoned.text()]).toEqual([400, expect.stringContaining('without a zone')]);
+  await register({ name: 'own', port: 80 });
+  await expect.poll(() => get('/v1/catalog/service/own')).toContain('h:own:80');
+});
+
+it('the renderer renders the valid canary', async () => {
+  for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name));
+  const dest = join(directory, 'out');
+  await writeFile(
+    join(directory, 'conf.d/out.toml'),
+    `[template]\nsrc = "out.tmpl"\ndest = "${dest}"\nkeys = ["/config"]\n`,
+  );
+  await writeFile(join(directory, 'templates/out.tmpl'), '{{getv "/config/good/pool"}}');
+  const renderer = start('confd --watch --confdir . --publish state --node-name own');
+  await expect.poll(() => readFile(dest, 'utf8')).toBe('20');
+  await expect.poll(() => renderer.log).toContain('invalid release record skipped');
+});
+
+it('the client library resolves the service and loads every configuration', async () => {
+  const library = connect(store.endpoint);
+  try {
+    expect((await library.resolve('shop')).value.map(({ address }) => address)).toContain('127.0.0.9:81');
+    expect(warnings).toHaveBeenCalledWith(
+      expect.stringMatching(/^skipped the invalid record "\/catalog/),
+      'RosterWarning',
+    );
+    for (const prefix of prefixes) (await library.config(prefix, { instance: 'own-app' })).close();
+    expect((await library.config('/config/good/', { instance: 'own-app' })).value).toEqual({ pool: '20' });
+  } finally {
+    library.close();
+  }
+});
+
+it('an application does not claim to run a canary that it cannot read', async () => {
+  await putCanary('/config/unreadable/');
+  await put('/_roster/releases//config/unreadable/2', { ...RELEASE, values: { pool: { base64: '!!' } } });
+  const library = connect(store.endpoint);
+  try {
+    expect((await library.config('/config/unreadable/', { instance: 'honest' })).value).toEqual({ pool: '10' });
+    await expect
+      .poll(async () => JSON.parse((await library.get('/_roster/programs/honest'))!))
+      .toMatchObject({ runs: { '/config/unreadable/': 1 }, refuses: { '/config/unreadable/': { release: 2 } } });
+    expect(await ctl('config publish /config/unreadable/@1')).toMatchObject({ code: 0 });
+    expect(await library.get('/_roster/config//config/unreadable/canary')).toBeUndefined();
+  } finally {
+    library.close();
+  }
+});
+
+it('rosterctl lists the valid records and warns about the others', async () => {
+  const status = await ctl('config status');
+  expect(status.stdout).toContain('/config/good/\n  Release 1');
+  expect(status).toMatchObject({ code: 2, stderr: expect.stringContaining('Warning: skipped /config/configuration-') });
+  for (const format of ['simple', 'json']) {
+    const failing = await ctl(`failing -w ${format}`);
+    expect(failing).toMatchObject({ code: 1, stdout: expect.stringContaining('tcp 127.0.0.1:80: refused') });
+    expect(failing.stderr).toContain('Warning: skipped the invalid record /_roster/failures/');
+  }
+  // A crash rejects the call.
+  for (const prefix of prefixes) {
+    for (const command of [`history ${prefix}`, `config show ${prefix}@2`, `config publish ${prefix}@2 --plan`]) {
+      const { code, stderr } = await ctl(command);
+      if (code !== 0 && code !== 2) expect(stderr, command).toContain('Error: ');
+    }
+  }
+  await mkdir(join(directory, 'git'));
+  await writeFile(join(directory, 'git/key-1'), 'x');
+  expect(await ctl(`apply ${join(directory, 'git')} --prefix /config/applied/ --name git`)).toMatchObject({ code: 0 });
+});
+
+it('a new release repairs a damaged one', async () => {
+  await ctl('config publish /config/repair/ pool=1 -m first');
+  await put('/_roster/releases//config/repair/1', { ...RELEASE, values: { pool: { base64: '!!' } } });
+  expect(await ctl('config status /config/repair/')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('release 1 of /config/repair/ is unreadable'),
+  });
+  expect(await ctl('config publish /config/repair/ -m repair')).toMatchObject({ code: 0 });
+  expect(await ctl('config status /config/repair/')).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^Release 2/),
+  });
+});
+
+it('the console shows every screen', async (context) => {
+  const browser = await startChromium(requirePeers(context, 'chromium').chromium);
+  try {
+    const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;
+    const { page, faults } = await openTab(browser, url('overview'));
+    const visit = async (hash: string, text: string) => {
+      await page.goto(url(hash));
+      await expect
+        .poll(async () => faults.length > 0 || (await page.locator('main').innerText()).includes(text))
+        .toBe(true);
+      expect(faults, hash).toEqual([]);
+    };
+    await visit('overview', 'shop');
+    await visit('services/shop', '127.0.0.1:80');
+    await visit('files', '/etc/web.conf');
+    await visit('releases//config/good/', 'why');
+    for (const prefix of prefixes.slice(-MUTATIONS)) await visit(`releases/${prefix}`, prefix);
+  } finally {
+    await browser.close();
+  }
+});

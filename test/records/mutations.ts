@@ -1,0 +1,136 @@
+/** Valid records of every kind, and seeded mutations of them. */
+import fc from 'fast-check';
+
+const AT = '2026-01-02T03:04:05.000Z';
+const REPORTED = { runs: { '/config/good/': 1 }, refuses: { '/config/good/': { release: 2, why: 'no' } } };
+
+export const RELEASE = {
+  message: 'why',
+  by: 'ann',
+  at: AT,
+  on: 1,
+  again: 1,
+  applied: 'git',
+  hashes: { pool: 'ab' },
+  canary: '1 of 2',
+  ended: 'back',
+  values: { pool: '10', 'base64:/w==': { base64: '/w==' } },
+};
+
+export const VALID = {
+  address: '[fd00::1]:80',
+  instance: {
+    ip: '127.0.0.1',
+    port: 80,
+    protocol: 'tcp',
+    state: 'up',
+    weight: 2,
+    tags: ['blue'],
+    attrs: { zone: 'a', priority: '1', weight: '2', version: '1' },
+    addresses: { lan: '127.0.0.1:80' },
+    host: {
+      state: 'up',
+      checks: [{ id: 'disk', name: 'Disk', status: 'passing', notes: '', output: '', type: 'ttl' }],
+    },
+  },
+  override: { state: 'draining', weight: 5 },
+  failure: {
+    since: AT,
+    address: '127.0.0.1:80',
+    agent: 'h',
+    host: 'h',
+    zone: 'a',
+    held: true,
+    checks: [{ check: 'tcp 127.0.0.1:80', since: AT, output: 'refused' }],
+  },
+  reads: { host: 'h', keys: ['/config/good/'] },
+  program: { ...REPORTED, labels: { zone: 'a' } },
+  renderer: {
+    resource: 'web.toml',
+    template: 'web.tmpl',
+    dest: '/etc/web.conf',
+    engine: 'go',
+    prefixes: ['/services'],
+    reads: ['/services/shop/'],
+    state: 'failed',
+    revision: 3,
+    error: 'check: exit status 1',
+    failedAt: AT,
+    nextRetry: AT,
+    renderedAt: AT,
+    writtenAt: AT,
+    checkedAt: AT,
+    reload: 'true',
+    reloadedAt: AT,
+    reloads: 1,
+    onDisk: 'differs',
+    output: 'new',
+    current: 'old',
+    ...REPORTED,
+  },
+  configuration: { release: 1, previous: 0, last: 2 },
+  canary: { release: 2, labels: {} },
+  release: RELEASE,
+  applied: { hash: 'ab', written: true },
+};
+
+export type Kind = keyof typeof VALID;
+
+/** As JSON text, because some of them are too deep or too large for JSON.stringify to write. */
+const HOSTILE = [
+  ...[null, true, -1, 0, 0.5, 65_536, 2 ** 53, '', ' ', '%', '!!', 'not a date', '\ud800', '\x1b[2J\n', '__proto__'],
+  ...['fd00::1%eth0', '::1]/[', ':\t:1', '::ffff:1.2.3.4', '1.2.3', 'x'.repeat(70_000)],
+  ...[[], [null], [[]], {}, { toString: 1 }, { base64: '!!' }, { 'base64:!!': 'x' }, { constructor: null }],
+  Array(400).fill('x'.repeat(200)),
+]
+  .map((value) => JSON.stringify(value))
+  .concat('1e999', '{"__proto__":{"a":1}}', `${'['.repeat(20_000)}${']'.repeat(20_000)}`);
+
+const ADDRESSES = [
+  '[fd00::1%eth0]:80',
+  '[::1]/[]:80',
+  '[::ffff:1.2.3.4]:80',
+  '[1.2.3.4]:80',
+  '1.2.3.4:65536',
+  ':80',
+  '{',
+];
+
+function pathsOf(value: unknown): string[][] {
+  if (typeof value !== 'object' || value === null) return [[]];
+  return [[], ...Object.entries(value).flatMap(([name, child]) => pathsOf(child).map((path) => [name, ...path]))];
+}
+
+/** Replaces the value at `path` with JSON text, or removes it. */
+function replaced(record: unknown, path: readonly string[], json: string | undefined): string {
+  if (path.length === 0) return json ?? '';
+  const copy = structuredClone(record);
+  const parent = path.slice(0, -1).reduce((node, name) => (node as Record<string, unknown>)[name], copy);
+  (parent as Record<string, unknown>)[path.at(-1)!] = json && '<replaced>';
+  return JSON.stringify(copy).replace('"<replaced>"', () => json!);
+}
+
+/** Every record that differs from the valid one in one field. */
+export function* singleMutations(kind: Kind): Generator<string> {
+  if (kind === 'address') yield* ADDRESSES;
+  for (const path of pathsOf(VALID[kind])) {
+    for (const json of [undefined, ...HOSTILE]) yield replaced(VALID[kind], path, json);
+  }
+}
+
+/** One field replaced, or the text cut off or overwritten with any bytes. */
+export function mutation(kind: Kind): fc.Arbitrary<Buffer> {
+  const record = VALID[kind];
+  const text = Buffer.from(typeof record === 'string' ? record : JSON.stringify(record));
+  const value = fc.oneof({ arbitrary: fc.constantFrom(undefined, ...HOSTILE), weight: 5 }, fc.json({ maxDepth: 2 }));
+  const field =
+    kind === 'address'
+      ? fc.constantFrom(...ADDRESSES)
+      : fc.tuple(fc.constantFrom(...pathsOf(record)), value).map(([path, json]) => replaced(record, path, json));
+  const bytes = fc
+    .tuple(fc.nat(text.length), fc.uint8Array({ maxLength: 3 }), fc.boolean())
+    .map(([at, noise, isCut]) =>
+      Buffer.concat([text.subarray(0, at), noise, text.subarray(isCut ? text.length : at + 1)]),
+    );
+  return fc.oneof({ arbitrary: field.map((json) => Buffer.from(json)), weight: 6 }, bytes);
+}
