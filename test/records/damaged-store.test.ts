@@ -217,7 +217,7 @@ it('the console shows every screen', async (context) => {
     const visit = async (hash: string, text: string) => {
       await page.goto(url(hash));
       await expect
-        .poll(async () => faults.length > 0 || (await page.locator('main').innerText()).includes(text))
+        .poll(async () => faults.length > 0 || (await page.locator('main').textContent())!.includes(text))
         .toBe(true);
       expect(faults, hash).toEqual([]);
     };
