@@ -3,7 +3,7 @@ import { defaults } from '../../core/wire/binary.ts';
 import { Member } from '../../core/wire/messages.ts';
 import { type CertificateLife, certificateLives, lifeProblem } from '../../server/member/problems/certificates.ts';
 import { keepLogging, type ProblemSources, problemsOf } from '../../server/member/problems/sources.ts';
-import { Tls } from '../../server/transport/tls/tls.ts';
+import { Tls, type TlsPolicy } from '../../server/transport/tls/tls.ts';
 import { Authority, hasOpenssl } from '../tls/authority.ts';
 import { recordingLog } from '../tls/server.ts';
 
@@ -79,6 +79,24 @@ describe('a member reports', () => {
     tls.replace({ own: authority.issue('a') });
     tls.unusable = 'no key';
     expect(named({ tls: [side] }).map(({ name }) => name)).toEqual(['tls_files_unusable']);
+  });
+
+  it.skipIf(!hasOpenssl)('a peer port that accepts client certificates', ({ onTestFinished }) => {
+    const [users, members] = [new Authority('ours'), new Authority('ours')];
+    for (const authority of [users, members]) onTestFinished(() => authority.remove());
+    const found = (clientCa: string[], peerCa: string[], policy: Partial<TlsPolicy> = {}) => {
+      const client = { side: 'client', tls: new Tls({}, { ca: clientCa }) } as const;
+      const peer = { side: 'peer', tls: new Tls(policy, { ca: peerCa }) } as const;
+      return named({ tls: [client, peer] }).map(({ name }) => name);
+    };
+    const problem = ['peer_port_accepts_clients'];
+    expect(found([users.cert], [users.cert])).toEqual(problem);
+    expect(found([users.cert], [members.cert, users.cert])).toEqual(problem);
+    expect(found([members.issue('intermediate').cert], [members.cert])).toEqual(problem);
+    expect(found([users.cert], [members.cert])).toEqual([]);
+    expect(found([], [members.cert])).toEqual([]);
+    expect(found([users.cert], [users.cert], { allowedCn: ['a'] })).toEqual([]);
+    expect(found([users.cert], [users.cert], { allowedHostname: ['a.example'] })).toEqual([]);
   });
 });
 

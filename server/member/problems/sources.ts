@@ -2,6 +2,7 @@
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
 import { certificateProblems, type TlsSide } from './certificates.ts';
+import { peerTrustProblems } from './peer-trust.ts';
 import type { Problem } from './problem.ts';
 
 /** How often new problems are looked for, to log them. */
@@ -38,7 +39,12 @@ export function problemsOf(sources: ProblemSources, nowMs: number = Date.now()):
     });
   }
   for (const text of sources.settings()) found.push({ name: 'settings', severity: 'warning', text, remedy: '' });
-  return [...found, ...movedMembers(sources), ...certificateProblems(sources.tls, nowMs)];
+  return [
+    ...found,
+    ...movedMembers(sources),
+    ...certificateProblems(sources.tls, nowMs),
+    ...peerTrustProblems(sources.tls),
+  ];
 }
 
 /**

@@ -1,0 +1,28 @@
+/** Detects a peer port that accepts the certificates of users. Peers have full access, whatever their user may do. */
+import { X509Certificate } from 'node:crypto';
+import type { TlsSide } from './certificates.ts';
+import type { Problem } from './problem.ts';
+
+export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
+  const [client, peer] = ['client', 'peer'].map((name) => sides.find(({ side }) => side === name)?.tls);
+  if (client === undefined || peer === undefined) return [];
+  if (peer.policy.allowedCn.length > 0 || peer.policy.allowedHostname.length > 0) return [];
+  const [clientCas, peerCas] = [client, peer].map(({ credentials: { ca = [] } }) =>
+    ca.map((pem) => new X509Certificate(pem)),
+  );
+  if (!clientCas!.some((ca) => peerCas!.some((trusted) => isTrustedThrough(ca, trusted)))) return [];
+  return [
+    {
+      name: 'peer_port_accepts_clients',
+      severity: 'warning',
+      text: '--peer-trusted-ca-file trusts a CA of --trusted-ca-file, so any client certificate can act as a member, and read and change all keys',
+      remedy:
+        "Restart each member with --peer-cert-allowed-cn set to the members' common names, or use a separate CA for peers (docs/tls.md).",
+    },
+  ];
+}
+
+/** Compares keys, so that a reissued CA certificate and an intermediate CA count, too. */
+function isTrustedThrough(ca: X509Certificate, trusted: X509Certificate): boolean {
+  return ca.publicKey.equals(trusted.publicKey) || (ca.issuer === trusted.subject && ca.verify(trusted.publicKey));
+}
