@@ -2,13 +2,16 @@
  * What has lately changed below a prefix of the store. All blocking queries share one watch, which begins with the first
  * of them. It keeps no values: a query reads them when something has changed.
  */
+import type { WatchItem } from '../../../client/api.ts';
 import { keyBytes, prefixRange } from '../../../client/key.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { type Logger, messageOf } from '../../../host/log.ts';
 import { Backoff, onAbort, sleep } from '../../../host/wait.ts';
+import { Refusal } from '../../api/refusal.ts';
 import type { Span } from './requests.ts';
+import { Watchdog } from './watchdog.ts';
 
 /** Limit on the changes that are remembered. */
 export const CHANGES_MAX = 10_000;
@@ -23,6 +26,7 @@ interface Waiting extends Span {
   readonly index: number;
   /** Called without a change when the agent stops. */
   readonly wake: (change?: Change) => void;
+  readonly fail: () => void;
 }
 
 export class Changes {
@@ -30,7 +34,11 @@ export class Changes {
   readonly #root: string;
   readonly #log: Logger;
   readonly #stop = new AbortController();
+  readonly #watchdog: Watchdog;
   #running: Promise<void> | undefined;
+  #watch: AsyncIterableIterator<WatchItem> | undefined;
+  /** All changes up to this revision have been delivered. */
+  #revision = 0;
   /** All changes after this revision are known; undefined before the watch. */
   #since: number | undefined;
   #changes: { key: string; revision: number }[] = [];
@@ -40,11 +48,19 @@ export class Changes {
     this.#client = client;
     this.#root = root;
     this.#log = log;
+    const watch = {
+      revision: () => this.#revision,
+      hasWaiters: () => this.#waiting.size > 0,
+      restart: () => void this.#watch?.return?.(),
+      failWaiters: () => this.#failWaiters(),
+    };
+    this.#watchdog = new Watchdog(client, root, watch, this.#stop.signal);
   }
 
   /**
    * Resolves when the span may have changed after the revision `index`, with the revision of the change. Resolves with
-   * undefined after `timeoutMs` or when `signal` fires.
+   * undefined after `timeoutMs` or when `signal` fires. Rejects with a {@link Refusal} if the agent cannot confirm that
+   * its watch is current.
    */
   async after(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
     this.#running ??= this.#run();
@@ -64,6 +80,7 @@ export class Changes {
     if (known !== undefined) return known;
     const limit = new AbortController();
     let found: Change | undefined;
+    let hasFailed = false;
     const waiting = {
       ...span,
       index,
@@ -71,13 +88,26 @@ export class Changes {
         found ??= change;
         limit.abort();
       },
+      fail: (): void => {
+        hasFailed = true;
+        limit.abort();
+      },
     };
     this.#waiting.add(waiting);
+    this.#watchdog.start();
     const forget = onAbort(signal, () => limit.abort());
     await sleep(timeoutMs, limit.signal);
     forget();
     this.#waiting.delete(waiting);
+    if (hasFailed) throw new Refusal(500, 'No cluster leader');
     return found;
+  }
+
+  #failWaiters(): void {
+    if (this.#waiting.size === 0) return;
+    const fields = { prefix: this.#root, queries: this.#waiting.size };
+    this.#log.warn(fields, 'cannot confirm that the watch is current; failing blocking queries');
+    for (const { fail } of this.#waiting) fail();
   }
 
   async close(): Promise<void> {
@@ -104,10 +134,13 @@ export class Changes {
     while (!signal.aborted) {
       try {
         const { revision } = await this.#start(signal);
-        const watch = this.#client.watch(this.#root, { prefix: true, start_revision: revision + 1, signal });
-        for await (const item of watch) {
+        // A watch that starts at a future revision would suppress progress responses on the client's stream.
+        this.#watch = this.#client.watch(this.#root, { prefix: true, start_revision: revision, signal });
+        for await (const item of this.#watch) {
           backoff.reset();
           trouble = '';
+          if (item.kind === 'compacted' || item.revision <= revision) continue;
+          this.#revision = Math.max(this.#revision, item.revision);
           if (item.kind !== 'events') continue;
           for (const { kv } of item.events) this.#note(byteStringToUtf8(kv.key), item.revision);
         }
@@ -126,9 +159,11 @@ export class Changes {
   async #start(signal: AbortSignal): Promise<{ revision: number }> {
     const { header } = await this.#client.range({ ...prefixRange(this.#root), limit: 1, keys_only: true }, { signal });
     const { revision } = header!;
+    const isRestored = revision < this.#revision;
     this.#changes = [];
     this.#since = revision;
-    for (const { index, wake } of this.#waiting) if (index < revision) wake({ revision, isKnown: false });
+    this.#revision = revision;
+    for (const { index, wake } of this.#waiting) if (isRestored || index < revision) wake({ revision, isKnown: false });
     return { revision };
   }
 

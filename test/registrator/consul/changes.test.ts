@@ -1,9 +1,12 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { WatchItem } from '../../../client/api.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
+import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { silentLogger } from '../../../host/log.ts';
+import { aborted } from '../../../host/wait.ts';
 import { CHANGES_MAX, Changes } from '../../../registrator/consul/kv/changes.ts';
+import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/consul/kv/watchdog.ts';
 import { WAITING_MAX, Waits } from '../../../registrator/consul/waits.ts';
 
 it('returns at once for changes that are no longer remembered', async () => {
@@ -26,6 +29,74 @@ it('returns at once for changes that are no longer remembered', async () => {
   expect(await after('/kv/old', 2, 60_000)).toBe(revisions + 1);
   expect(await after('/kv/old', revisions, 1)).toBeUndefined();
   await changes.close();
+});
+
+describe('a waiting query', () => {
+  /** A store whose watches deliver nothing. */
+  function setUp() {
+    const store = { revision: 5, modified: 5, hasLeader: true, isBusy: false, reads: 0 };
+    const client = {
+      async range() {
+        store.reads++;
+        if (!store.hasLeader) throw rosterError('NoLeader');
+        if (store.isBusy) store.revision++;
+        return { header: { revision: store.revision }, kvs: [{ mod_revision: store.modified }] };
+      },
+      requestProgress() {},
+      watch(_root: string, { signal }: { signal: AbortSignal }) {
+        const end = new AbortController();
+        const next = () => aborted(AbortSignal.any([signal, end.signal])).then(() => ({ done: true }));
+        return { [Symbol.asyncIterator]: () => ({ next }), return: () => end.abort() };
+      },
+    } as unknown as KeyCalls;
+    vi.useFakeTimers();
+    const changes = new Changes(client, '/kv/', silentLogger);
+    onTestFinished(async () => {
+      await changes.close();
+      vi.useRealTimers();
+    });
+    const query: { outcome: unknown } = { outcome: 'waiting' };
+    const settle = (outcome: unknown) => Object.assign(query, { outcome });
+    void changes
+      .after({ key: '/kv/lock', isPrefix: false }, 5, 60_000, new AbortController().signal)
+      .then(settle, settle);
+    return { store, query };
+  }
+
+  it('outlasts a leader election, and leaves no load behind', async () => {
+    const { store, query } = setUp();
+    await vi.advanceTimersByTimeAsync(10_900);
+    store.hasLeader = false;
+    await vi.advanceTimersByTimeAsync(4_000);
+    store.hasLeader = true;
+    await vi.advanceTimersByTimeAsync(45_100 + CONFIRM_INTERVAL_MS);
+    expect(query.outcome).toBeUndefined();
+    const { reads } = store;
+    await vi.advanceTimersByTimeAsync(600_000);
+    expect(store.reads).toBe(reads);
+  });
+
+  it.each([
+    ['the cluster has no leader', { hasLeader: false }],
+    ['the watch stalls while reads still work', { isBusy: true }],
+  ])('fails in time if %s', async (_, fault) => {
+    const { store, query } = setUp();
+    await vi.advanceTimersByTimeAsync(10_000);
+    Object.assign(store, fault);
+    await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX + CONFIRM_INTERVAL_MS);
+    expect(query.outcome).toMatchObject({ status: 500, message: 'No cluster leader' });
+  });
+
+  it.each([
+    ['returns a change that a stalled watch has missed', { revision: 6, modified: 6 }, 6],
+    ['keeps waiting if the store only withholds progress', { revision: 6 }, 'waiting'],
+  ])('%s', async (_, change, outcome) => {
+    const { store, query } = setUp();
+    await vi.advanceTimersByTimeAsync(10_000);
+    Object.assign(store, change);
+    await vi.advanceTimersByTimeAsync(2 * UNCONFIRMED_MS_MAX);
+    expect(query.outcome).toBe(outcome);
+  });
 });
 
 it('refuses one waiting query too many at once, and accepts it when another has ended', async () => {

@@ -1,0 +1,84 @@
+/**
+ * Verifies that a watch is current while requests wait on it. Silence proves nothing: the connection may be dead or the
+ * member partitioned, and a lock holder learns of that only when its blocking query fails.
+ */
+import type { KeyCalls } from '../../../client/key-calls.ts';
+import { sleep } from '../../../host/wait.ts';
+import { confirmRevision } from '../quorum.ts';
+
+/** Outlasts a leader election, and is well below the shortest session TTL of 10 s. */
+export const UNCONFIRMED_MS_MAX = 6_000;
+export const CONFIRM_INTERVAL_MS = 1_000;
+/** Leaves time to try another member. */
+const READ_TIMEOUT_MS = 2_000;
+const RETRY_MS = 100;
+/** The store drops a progress request that it cannot answer yet, so the request is repeated. */
+const PROGRESS_REQUESTS_MAX = 10;
+
+export interface GuardedWatch {
+  /** The revision up to which the watch has delivered all changes. */
+  revision(): number;
+  hasWaiters(): boolean;
+  /** Replaces the watch with one that starts at the current revision. */
+  restart(): void;
+  failWaiters(): void;
+}
+
+export class Watchdog {
+  readonly #client: KeyCalls;
+  readonly #root: string;
+  readonly #watch: GuardedWatch;
+  readonly #signal: AbortSignal;
+  #isRunning = false;
+
+  constructor(client: KeyCalls, root: string, watch: GuardedWatch, signal: AbortSignal) {
+    this.#client = client;
+    this.#root = root;
+    this.#watch = watch;
+    this.#signal = signal;
+  }
+
+  /** Runs until no request is waiting, so an idle agent sends nothing. */
+  start(): void {
+    if (!this.#isRunning) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    let deadlineMs = performance.now() + UNCONFIRMED_MS_MAX;
+    let pauseMs = CONFIRM_INTERVAL_MS;
+    for (;;) {
+      await sleep(pauseMs, this.#signal);
+      if (this.#signal.aborted || !this.#watch.hasWaiters()) break;
+      const startedMs = performance.now();
+      const timeoutMs = Math.ceil(Math.min(READ_TIMEOUT_MS, Math.max(READ_TIMEOUT_MS / 2, deadlineMs - startedMs)));
+      const result = await this.#check(timeoutMs);
+      if (result === 'current') deadlineMs = startedMs + UNCONFIRMED_MS_MAX;
+      else if (performance.now() >= deadlineMs) {
+        this.#watch.failWaiters();
+        break;
+      }
+      pauseMs = result === 'unreachable' ? RETRY_MS : CONFIRM_INTERVAL_MS;
+    }
+    this.#isRunning = false;
+  }
+
+  async #check(timeoutMs: number): Promise<'current' | 'behind' | 'unreachable'> {
+    const delivered = this.#watch.revision();
+    const revision = await confirmRevision(this.#client, this.#root, { timeoutMs, signal: this.#signal });
+    if (revision === undefined) return 'unreachable';
+    // A lower revision means that the store was restored from a backup.
+    if (revision >= delivered && (await this.#reaches(revision))) return 'current';
+    // A healthy watch gets no progress either while another watch on its stream starts at a future revision.
+    this.#watch.restart();
+    return 'behind';
+  }
+
+  async #reaches(revision: number): Promise<boolean> {
+    for (let sent = 0; sent < PROGRESS_REQUESTS_MAX && this.#watch.revision() < revision; sent++) {
+      this.#client.requestProgress();
+      await sleep(RETRY_MS, this.#signal);
+    }
+    return this.#watch.revision() >= revision;
+  }
+}
