@@ -99,14 +99,19 @@ export class Registrations implements Source {
     return [...this.#entries.values()];
   }
 
+  /** Returns what {@link register} would register. @throws Refusal */
+  parse(form: string, body: unknown): Registration {
+    const { forms, state } = this.#options;
+    return forms[form]!(body, this.#context!, state !== undefined);
+  }
+
   /**
    * Registers a service, or replaces the registration with the same name and id. Rejects with a {@link Refusal}.
    * `vet` can refuse the service before anything changes.
    */
   register(form: string, body: unknown, vet: (service: Service) => void = () => {}): Promise<Registered> {
     return this.#inTurn(async () => {
-      const { forms, state } = this.#options;
-      const registration = forms[form]!(body, this.#context!, state !== undefined);
+      const registration = this.parse(form, body);
       vet(registration.service);
       const name = fullName(registration.service);
       if (!this.#entries.has(name) && this.#entries.size >= REGISTRATIONS_MAX) {

@@ -28,7 +28,10 @@ Consul's API   /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/s
 
 export interface ApiOptions extends Omit<ServeOptions, 'connectionsMax'> {
   /** Counts the blocking queries of all addresses. */
-  readonly waits?: Waits;
+  readonly waits: Waits;
+  /** Checks permissions before any route runs. */
+  readonly guard: Hono;
+  readonly hasLeader: () => Promise<boolean>;
 }
 
 /** `more` are further routes, `allowedHosts` further names of this host. Rejects if the server cannot listen on the address. */
@@ -36,9 +39,9 @@ export function serveApi(
   agent: RunningAgent,
   sources: ApiSources,
   address: HttpAddress,
-  more: Hono = new Hono(),
-  allowedHosts: readonly string[] = [],
-  { waits, ...options }: ApiOptions = {},
+  more: Hono,
+  allowedHosts: readonly string[],
+  { waits, guard, hasLeader, ...options }: ApiOptions,
 ): Promise<HttpEndpoints> {
   const app = new Hono();
   app.onError((error, context) => {
@@ -46,8 +49,9 @@ export function serveApi(
     throw error;
   });
   app.use(limitMostBodies);
+  app.route('/', guard);
   app.route('/', serviceRoutes(agent, sources.registrations));
-  app.route('/', consulRoutes(agent, sources, waits));
+  app.route('/', consulRoutes(agent, sources, { waits, hasLeader }));
   app.route('/', endpoints(agent));
   app.route('/', more);
   app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));

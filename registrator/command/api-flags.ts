@@ -8,6 +8,7 @@ import { domainName, each, keyPrefix, listenAddress } from './values.ts';
 export interface ApiFlags extends TlsFlags {
   api?: HttpAddress[];
   apiCommands?: boolean;
+  apiRequireToken?: boolean;
   consulKv?: string;
   consulKvWrites?: boolean;
   stateDir?: string;
@@ -31,6 +32,10 @@ export function addApiFlags(command: Command): Command {
       'CA certificates that verify clients of the API (PEM file); every client must then have a certificate',
     )
     .option('--api-commands', 'let callers of the API define checks that run commands on this host')
+    .option(
+      '--api-require-token',
+      "deny requests to --api and --listen without a valid token, like Consul's default policy deny; needs authentication on the store",
+    )
     .option(
       '--consul-kv <prefix>',
       "serve the keys below this prefix as the KV store of Consul's API, with sessions and locks",

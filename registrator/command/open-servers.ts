@@ -6,25 +6,29 @@ import { type Logger, messageOf } from '../../host/log.ts';
 import { type AgentOptions, ownAddress, type RunningAgent } from '../agent.ts';
 import { prometheusTargets } from '../api/prometheus.ts';
 import { serveApi } from '../api/serve.ts';
+import { Callers } from '../consul/access/callers.ts';
+import { guardRoutes } from '../consul/access/guard.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
 import { discoveryRoutes } from '../consul/discovery.ts';
 import { externalRoutes } from '../consul/external.ts';
 import { type OpenedKv, openKv } from '../consul/kv/open.ts';
+import { leaderCheck } from '../consul/quorum.ts';
 import { Waits } from '../consul/waits.ts';
 import { Catalog, type CatalogStore } from '../dns/catalog.ts';
 import { QueryCounts } from '../dns/query-counts.ts';
 import { serveDns } from '../dns/server.ts';
 import { Zone } from '../dns/zone.ts';
-import { serveEndpoints } from '../operate/http.ts';
-import type { HttpAddress } from '../operate/serve.ts';
+import { endpoints } from '../operate/http.ts';
+import { type HttpAddress, serveHttp } from '../operate/serve.ts';
 import { serveXds } from '../xds/server.ts';
 import { Usage } from '../xds/usage.ts';
-import { type TlsFlags, tlsOf } from './server-tls.ts';
 import { UsageError } from './context.ts';
+import { type TlsFlags, tlsOf } from './server-tls.ts';
 
 export interface ServerFlags extends TlsFlags {
   listen?: { host: string; port: number };
   api?: HttpAddress[];
+  apiRequireToken?: boolean;
   allowHost?: string[];
   hostname?: string;
   dnsListen?: { host: string; port: number };
@@ -62,11 +66,15 @@ export async function openServers(
   const tls = tlsOf('api', flags);
   const xdsTls = tlsOf('xds', flags);
   const waits = new Waits();
-  const kv = makeKv(flags, options, parts, waits);
+  const { layouts = [] } = options;
+  checkFlags(flags, parts);
+  const callers = new Callers(store, { connect: parts.connect, requireToken: flags.apiRequireToken ?? false });
+  const kv = makeKv(flags, options, parts, waits, callers);
   const open: OpenServer[] = [];
   const catalog = makeCatalog(layout, options, store, log);
   const close = async (): Promise<void> => {
     await Promise.all([...open.map((server) => server.close()), catalog?.close(), kv?.close()]);
+    callers.close();
   };
   const add = async (flag: string, opening: Promise<OpenServer>): Promise<void> => {
     try {
@@ -82,15 +90,21 @@ export async function openServers(
   const xds = xdsListen === undefined ? undefined : new Usage();
   const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
   const names = hostname === undefined ? allowHost : [hostname, ...allowHost];
-  if (listen !== undefined) await add('--listen', serveEndpoints(agent, listen, targets, { queries, xds }, names));
+  const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  if (listen !== undefined || sources !== undefined) callers.start();
+  if (listen !== undefined) {
+    const app = new Hono().route('/', guard).route('/', endpoints(agent, { queries, xds })).route('/', targets);
+    await add('--listen', serveHttp(app, listen, names));
+  }
   if (sources !== undefined) {
     const found = new Hono().route('/', targets);
     if (catalog !== undefined) found.route('/', discoveryRoutes(catalog, waits));
     if (catalog !== undefined && store !== undefined) {
-      found.route('/', externalRoutes({ client: store, catalog, layouts: options.layouts ?? [] }));
+      found.route('/', externalRoutes({ client: store, catalog, layouts, callers }));
     }
     if (kv !== undefined) found.route('/', kv.routes);
-    for (const address of api) await add('--api', serveApi(agent, sources, address, found, names, { tls, log, waits }));
+    const settings = { tls, log, waits, guard, hasLeader: leaderCheck(agent, store, layouts) };
+    for (const address of api) await add('--api', serveApi(agent, sources, address, found, names, settings));
   }
   const copied = async (flag: string): Promise<Catalog> => {
     if (catalog !== undefined) {
@@ -114,16 +128,31 @@ export async function openServers(
 }
 
 /** @throws UsageError */
+function checkFlags(
+  { api, listen, apiRequireToken, consulKv, consulKvWrites }: ServerFlags,
+  { store }: ServerParts,
+): void {
+  if (consulKv !== undefined) {
+    if (api === undefined) throw new UsageError('--consul-kv needs --api ADDRESS, where the KV store is served');
+    if (store === undefined) throw new UsageError('--consul-kv needs an etcd v3 store instead of Redis');
+  }
+  if (!apiRequireToken) return;
+  if (api === undefined && listen === undefined) throw new UsageError('--api-require-token needs --api or --listen');
+  if (store === undefined) throw new UsageError('--api-require-token needs an etcd v3 store instead of Redis');
+  if (consulKvWrites) {
+    throw new UsageError('--consul-kv-writes allows writes without a token; remove it to use --api-require-token');
+  }
+}
+
 function makeKv(
-  { api, consulKv: prefix, consulKvWrites: anyoneWrites = false }: ServerFlags,
+  { consulKv: prefix, consulKvWrites: anyoneWrites = false }: ServerFlags,
   { hostname: node }: AgentOptions,
-  { store, connect, log }: ServerParts,
+  { store, log }: ServerParts,
   waits: Waits,
+  callers: Callers,
 ): OpenedKv | undefined {
-  if (prefix === undefined) return undefined;
-  if (api === undefined) throw new UsageError('--consul-kv needs --api ADDRESS, where the KV store is served');
-  if (store === undefined) throw new UsageError('--consul-kv needs an etcd v3 store instead of Redis');
-  return openKv(store, { prefix, node, anyoneWrites, connect, log, waits });
+  if (prefix === undefined || store === undefined) return undefined;
+  return openKv(store, { prefix, node, anyoneWrites, callers, log, waits });
 }
 
 /** The copy reads the first `json` layout, which has all details, or else the first `address` layout. */

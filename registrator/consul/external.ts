@@ -16,6 +16,8 @@ import { Refusal } from '../api/refusal.ts';
 import type { Catalog } from '../dns/catalog.ts';
 import type { Service } from '../service.ts';
 import type { Layout } from '../write/layouts.ts';
+import type { Callers } from './access/callers.ts';
+import { serviceAccesses } from './access/service-keys.ts';
 import { nodeOf } from './catalog-views.ts';
 import { consulForm, plainFields } from './form.ts';
 import { consulJson, DATACENTER } from './views.ts';
@@ -51,9 +53,10 @@ export interface ExternalParts {
   readonly client: KeyCalls;
   readonly catalog: Catalog;
   readonly layouts: readonly Layout[];
+  readonly callers: Callers;
 }
 
-export function externalRoutes({ client, catalog, layouts }: ExternalParts): Hono {
+export function externalRoutes({ client, catalog, layouts, callers }: ExternalParts): Hono {
   const app = new Hono().basePath('/v1');
   app.onError((error, context) => {
     if (error instanceof Refusal) return context.text(error.message, error.status);
@@ -99,6 +102,7 @@ export function externalRoutes({ client, catalog, layouts }: ExternalParts): Hon
     if (given === undefined) throw new Refusal(500, `Missing service registration: ${node} has no service ${id}`);
     const isFailing = all.some(({ status }) => status !== 'passing' && status !== 'warning');
     const state = isFailing ? 'failing' : 'up';
+    await callers.check(context, serviceAccesses([given, ...before], layouts, true));
     if (await write([{ ...given, state }], before)) return consulJson(context, true);
     throw new Refusal(409, `an agent has registered ${given.name} (${given.id}); change it there`);
   });
@@ -107,7 +111,9 @@ export function externalRoutes({ client, catalog, layouts }: ExternalParts): Hon
     refuseDatacenter(datacenter);
     // A service has one status here, so that its check ends with it.
     if (checkid && !serviceid) throw new Refusal(400, 'a check is kept only with its service: set ServiceID');
-    for (const service of await known(node, serviceid || undefined)) await write([], [service]);
+    const gone = await known(node, serviceid || undefined);
+    await callers.check(context, serviceAccesses(gone, layouts, true));
+    for (const service of gone) await write([], [service]);
     return consulJson(context, true);
   });
   for (const path of ['/catalog/register', '/catalog/deregister']) {

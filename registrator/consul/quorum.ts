@@ -6,7 +6,7 @@ import { RosterError } from '../../core/errors.ts';
 import type { RunningAgent } from '../agent.ts';
 import type { Layout } from '../write/layouts.ts';
 
-const LEADER_TIMEOUT_MS = 3_000;
+const LEADER_TIMEOUT_MS = 4_000;
 
 /**
  * Returns the store's revision from a linearizable read, which only a member in contact with a quorum can serve, or

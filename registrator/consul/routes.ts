@@ -7,10 +7,10 @@ import type { RunningAgent } from '../agent.ts';
 import { Refusal } from '../api/refusal.ts';
 import { checkRoutes } from './agent/check-routes.ts';
 import { LocalServices } from './agent/local-services.ts';
+import type { AgentParts } from './agent/parts.ts';
 import { selfRoutes } from './agent/self-routes.ts';
 import { serviceRoutes } from './agent/service-routes.ts';
 import type { ApiSources } from './agent/sources.ts';
-import { Waits } from './waits.ts';
 
 /** The endpoints that change something. Like Consul, they accept only PUT. */
 const CHANGES = [
@@ -20,9 +20,13 @@ const CHANGES = [
   '/agent/maintenance',
 ];
 
-export function consulRoutes(agent: RunningAgent, sources: ApiSources, waits = new Waits()): Hono {
+export function consulRoutes(
+  agent: RunningAgent,
+  sources: ApiSources,
+  { waits, hasLeader }: Pick<AgentParts, 'waits' | 'hasLeader'>,
+): Hono {
   const app = new Hono().basePath('/v1');
-  const parts = { agent, ...sources, services: new LocalServices(agent, sources.registrations), waits };
+  const parts = { agent, ...sources, services: new LocalServices(agent, sources.registrations), waits, hasLeader };
   app.onError((error, context) => {
     if (error instanceof Refusal) return context.text(error.message, error.status);
     throw error;

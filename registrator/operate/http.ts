@@ -1,28 +1,13 @@
 /**
- * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They have no login, so
- * the default address is loopback.
+ * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They need no token by
+ * default, so the default address is loopback.
  */
 import { Hono } from 'hono';
 import type { RunningAgent } from '../agent.ts';
 import { agentMetrics, type ServerCounts } from './metrics.ts';
-import { type HttpAddress, type HttpEndpoints, serveHttp } from './serve.ts';
 
 /** Limit on the reason in a heartbeat, in characters. */
 const REASON_CHARS_MAX = 1_000;
-
-/**
- * `more` are further routes, `allowedHosts` further names of this host, `counts` those of the other servers. Rejects if the
- * server cannot listen on the address.
- */
-export function serveEndpoints(
-  agent: RunningAgent,
-  address: HttpAddress,
-  more = new Hono(),
-  counts?: ServerCounts,
-  allowedHosts: readonly string[] = [],
-): Promise<HttpEndpoints> {
-  return serveHttp(endpoints(agent, counts).route('/', more), address, allowedHosts);
-}
 
 export function endpoints(agent: RunningAgent, counts?: ServerCounts): Hono {
   let ready = false;

@@ -17,6 +17,7 @@ export interface AgentParts {
   readonly services: LocalServices;
   readonly hostChecks: HostChecks;
   readonly waits: Waits;
+  readonly hasLeader: () => Promise<boolean>;
 }
 
 /** Returns the values by their names: those for which `?filter=` is true. */

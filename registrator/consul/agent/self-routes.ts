@@ -9,10 +9,10 @@ const CONSUL_VERSION = '1.20.0';
 /** Port of Consul's servers. Clients only show it. */
 const SERVER_PORT = 8300;
 
-export function selfRoutes({ agent, registrations, hostChecks }: AgentParts): Hono {
+export function selfRoutes({ hasLeader, registrations, hostChecks }: AgentParts): Hono {
   const app = new Hono();
-  app.get('/status/leader', (context) =>
-    consulJson(context, agent.writes.trouble === '' ? `127.0.0.1:${SERVER_PORT}` : ''),
+  app.get('/status/leader', async (context) =>
+    consulJson(context, (await hasLeader()) ? `127.0.0.1:${SERVER_PORT}` : ''),
   );
   app.get('/status/peers', (context) => consulJson(context, [`127.0.0.1:${SERVER_PORT}`]));
   app.get('/agent/self', (context) => consulJson(context, self(registrations)));

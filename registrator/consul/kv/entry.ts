@@ -9,11 +9,15 @@
  */
 import { z } from 'zod';
 import type { KeyValue } from '../../../core/wire/messages.ts';
+import { type OnDamaged, parseRecord } from './damaged.ts';
 
 const ROOT = '/_roster/consul';
 export const LOCKS_ROOT = `${ROOT}/locks`;
 export const STATES_ROOT = `${ROOT}/keys`;
 export const SESSIONS_ROOT = `${ROOT}/sessions/`;
+
+/** Consul's limit. Longer delays are accepted and capped. */
+export const LOCK_DELAY_SECONDS_MAX = 60;
 
 /** `key` begins with a slash: it is the key of the value. */
 export const stateKey = (key: string): string => `${STATES_ROOT}${key}`;
@@ -21,14 +25,21 @@ export const lockKey = (key: string): string => `${LOCKS_ROOT}${key}`;
 export const delayKey = (key: string): string => `${ROOT}/delays${key}`;
 export const sessionKey = (id: string): string => `${SESSIONS_ROOT}${id}`;
 
+/** An integer in decimal digits, at least `min` and less than `limit`. */
+const digits = (min: bigint, limit: bigint) =>
+  z.string().refine((text) => /^(?:0|-?[1-9]\d{0,19})$/.test(text) && BigInt(text) >= min && BigInt(text) < limit);
+
 const held = z.object({
   session: z.string(),
   /** The agent that made the session. It is the first to end the lock after the session. */
   node: z.string(),
   /** The lease of the session, in decimal digits. */
-  lease: z.string(),
+  lease: digits(-(2n ** 63n), 2n ** 63n),
   /** For how long nobody may take the lock after the session has ended. */
-  delaySeconds: z.number(),
+  delaySeconds: z
+    .number()
+    .nonnegative()
+    .transform((seconds) => Math.min(Math.ceil(seconds), LOCK_DELAY_SECONDS_MAX)),
   /** Whether the key is deleted with the session. */
   deletes: z.boolean(),
 });
@@ -37,9 +48,9 @@ export type Held = z.infer<typeof held>;
 
 const state = z.object({
   /** 64 bits, in decimal digits. */
-  flags: z.string().regex(/^\d+$/).default('0'),
+  flags: digits(0n, 2n ** 64n).default('0'),
   /** How often the lock has changed hands. */
-  lockIndex: z.number().default(0),
+  lockIndex: z.int().nonnegative().default(0),
   held: held.optional(),
 });
 export type KeyState = z.infer<typeof state>;
@@ -55,13 +66,8 @@ export interface Entry {
 }
 
 /** Other programs may write to the key of a state. What cannot be read counts as missing. */
-export function readState(pair: KeyValue | undefined): KeyState {
-  if (pair === undefined) return NO_STATE;
-  try {
-    return state.parse(JSON.parse(Buffer.from(pair.value).toString('utf8')));
-  } catch {
-    return NO_STATE;
-  }
+export function readState(pair: KeyValue | undefined, onDamaged?: OnDamaged): KeyState {
+  return (pair && parseRecord(pair, state, onDamaged)) ?? NO_STATE;
 }
 
 /** Returns undefined for the state of a key without flags that was never locked, which is not stored. */
@@ -71,12 +77,16 @@ export function stateText({ flags, lockIndex, held: lock }: KeyState): string | 
 }
 
 /** A state that is older than its key belongs to an earlier key: an etcd client has deleted that one. */
-export function entryOf(value: KeyValue | undefined, state: KeyValue | undefined): Entry | undefined {
+export function entryOf(
+  value: KeyValue | undefined,
+  state: KeyValue | undefined,
+  onDamaged?: OnDamaged,
+): Entry | undefined {
   if (value === undefined) return undefined;
   const isOwn = state !== undefined && state.mod_revision >= value.create_revision;
   return {
     value: value.value,
-    state: isOwn ? readState(state) : NO_STATE,
+    state: isOwn ? readState(state, onDamaged) : NO_STATE,
     created: value.create_revision,
     modified: value.mod_revision,
   };

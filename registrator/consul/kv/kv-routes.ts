@@ -24,15 +24,17 @@ export function kvRoutes(parts: KvParts): Hono {
 }
 
 async function read(context: Context, parts: KvParts, shared: SharedReads): Promise<Response> {
-  const { root, store, changes, callers, waits } = parts;
+  const { root, store, changes, access, waits } = parts;
   const { recurse, keys, raw, separator = '' } = context.req.query();
   const name = nameOf(context);
   const isPrefix = recurse !== undefined || keys !== undefined;
   if (name === '' && !isPrefix) throw new Refusal(400, 'Missing key name');
   checkRead(context);
   const span = { key: root + name, isPrefix };
-  await callers.check(context, [{ span, writes: false }]);
+  await access.check(context, [{ span, writes: false }]);
   const wait = await waited(context, span, changes, waits);
+  // The permission may have been revoked during the wait.
+  if (wait.changed !== undefined) await access.check(context, [{ span, writes: false }]);
   if (keys !== undefined) {
     const { names, revision } = await store.names(span.key);
     setIndex(context, revision, wait.index);
@@ -88,9 +90,9 @@ async function remove(context: Context, parts: KvParts): Promise<Response> {
 }
 
 /** Returns whether the operation has succeeded. */
-async function change(context: Context, { store, callers }: KvParts, operation: Operation): Promise<boolean> {
+async function change(context: Context, { store, access }: KvParts, operation: Operation): Promise<boolean> {
   const span = { key: operation.key, isPrefix: operation.verb === 'delete-tree' };
-  await callers.check(context, [{ span, writes: true }]);
+  await access.check(context, [{ span, writes: true }]);
   const { failures } = await store.run([operation]);
   const error = failures.find(({ isError }) => isError);
   if (error !== undefined) throw new Refusal(500, error.text);

@@ -3,23 +3,28 @@ import { Hono } from 'hono';
 import type { Client } from '../../../client/client.ts';
 import { normalPrefix } from '../../../client/discovery/instance.ts';
 import type { Logger } from '../../../host/log.ts';
+import type { Callers } from '../access/callers.ts';
 import type { Waits } from '../waits.ts';
-import { Callers, type CallersOptions } from './callers.ts';
 import { Changes } from './changes.ts';
+import { damageReporter } from './damaged.ts';
 import { SESSIONS_ROOT } from './entry.ts';
+import { KvAccess } from './kv-access.ts';
 import { kvRoutes } from './kv-routes.ts';
 import { sessionRoutes } from './session-routes.ts';
 import { Sessions } from './sessions.ts';
 import { KvStore } from './store.ts';
 import { txnRoute } from './txn-route.ts';
 
-export interface KvOptions extends CallersOptions {
+export interface KvOptions {
   /** The keys that stand for `kv/`, as in `/config`. */
   readonly prefix: string;
   /** The name of this agent, by which others know its sessions. */
   readonly node: string;
   readonly log: Logger;
   readonly waits: Waits;
+  readonly callers: Callers;
+  /** Whether requests without a token can write. */
+  readonly anyoneWrites: boolean;
 }
 
 export interface OpenedKv {
@@ -27,17 +32,17 @@ export interface OpenedKv {
   close(): Promise<void>;
 }
 
-export function openKv(client: Client, { prefix, node, log, waits, ...access }: KvOptions): OpenedKv {
+export function openKv(client: Client, { prefix, node, log, waits, callers, anyoneWrites }: KvOptions): OpenedKv {
   const root = `${normalPrefix(prefix)}/`;
-  const store = new KvStore(client);
-  const callers = new Callers(client, access);
-  const sessions = new Sessions(client, store, { node, log });
+  const onDamaged = damageReporter(log);
+  const store = new KvStore(client, onDamaged);
+  const access = new KvAccess(callers, anyoneWrites);
+  const sessions = new Sessions(client, store, { node, log, onDamaged });
   const [changes, sessionChanges] = [root, SESSIONS_ROOT].map((one) => new Changes(client, one, log));
-  const parts = { root, store, sessions, callers, waits, changes: changes!, sessionChanges: sessionChanges! };
+  const parts = { root, store, sessions, access, waits, changes: changes!, sessionChanges: sessionChanges! };
   const routes = new Hono().route('/', kvRoutes(parts)).route('/', txnRoute(parts)).route('/', sessionRoutes(parts));
   const close = async (): Promise<void> => {
     await Promise.all([sessions.close(), parts.changes.close(), parts.sessionChanges.close()]);
-    callers.close();
   };
   return { routes, close };
 }

@@ -5,8 +5,8 @@ import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { readBlocking, refuseConflicts, refuseOtherDatacenter } from '../query.ts';
 import { clientGone, type Waits } from '../waits.ts';
-import type { Callers } from './callers.ts';
 import type { Changes } from './changes.ts';
+import type { KvAccess } from './kv-access.ts';
 import type { Span } from './requests.ts';
 import type { Sessions } from './sessions.ts';
 import type { KvStore } from './store.ts';
@@ -21,7 +21,7 @@ export interface KvParts {
   readonly sessions: Sessions;
   readonly changes: Changes;
   readonly sessionChanges: Changes;
-  readonly callers: Callers;
+  readonly access: KvAccess;
   readonly waits: Waits;
 }
 

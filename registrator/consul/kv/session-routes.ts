@@ -7,12 +7,13 @@ import { SESSIONS_ROOT, sessionKey } from './entry.ts';
 import { answerError, checkRead, type KvParts, setIndex, waited } from './parts.ts';
 import type { Span } from './requests.ts';
 import { type Session, sessionView } from './session.ts';
+import { checkSession, visibleSessions } from './session-access.ts';
 
 const ALL: Span = { key: SESSIONS_ROOT, isPrefix: true };
 const READS = ['/session/list', '/session/info/*', '/session/node/*'];
 const CHANGES = ['/session/create', '/session/renew/*', '/session/destroy/*'];
 
-export function sessionRoutes({ sessions, sessionChanges, callers, waits }: KvParts): Hono {
+export function sessionRoutes({ sessions, sessionChanges, access, waits }: KvParts): Hono {
   const app = new Hono().basePath('/v1');
   app.onError(answerError);
   app.use('/session/*', limitBodies);
@@ -24,10 +25,12 @@ export function sessionRoutes({ sessions, sessionChanges, callers, waits }: KvPa
   app.get('/session/node/', (context) => context.text('Missing node name', 400));
   const answer = async (context: Context, select: (session: Session) => boolean): Promise<Response> => {
     checkRead(context);
+    const caller = await access.check(context, []);
     const { index } = await waited(context, ALL, sessionChanges, waits);
     const { sessions: all, revision } = await sessions.list();
+    const visible = await visibleSessions(caller, all.filter(select));
     setIndex(context, revision, index);
-    return consulJson(context, all.filter(select).map(sessionView));
+    return consulJson(context, visible.map(sessionView));
   };
 
   app.get('/session/list', (context) => answer(context, () => true));
@@ -35,27 +38,35 @@ export function sessionRoutes({ sessions, sessionChanges, callers, waits }: KvPa
   app.get('/session/info/:id', async (context) => {
     const id = idOf(context);
     checkRead(context);
+    const caller = await access.check(context, []);
     const span = { key: sessionKey(id), isPrefix: false };
     const { index } = await waited(context, span, sessionChanges, waits);
     const { session, revision } = await sessions.get(id);
+    if (session !== undefined) await checkSession(caller, session, sessions, 'read');
     setIndex(context, revision, index);
     return consulJson(context, session === undefined ? [] : [sessionView(session)]);
   });
   app.put('/session/create', async (context) => {
-    await callers.checkWriter(context);
+    const caller = await access.checkWriter(context);
     const hasBody = (await context.req.text()).trim() !== '';
-    return consulJson(context, { ID: await sessions.create(hasBody ? await readJson(context) : {}) });
+    return consulJson(context, { ID: await sessions.create(hasBody ? await readJson(context) : {}, caller?.id ?? '') });
   });
   app.put('/session/renew/:id', async (context) => {
-    await callers.checkWriter(context);
+    const caller = await access.checkWriter(context);
     const id = idOf(context);
-    const session = await sessions.renew(id);
-    if (session === undefined) throw new Refusal(404, `Session id '${id}' not found`);
+    const { session } = await sessions.get(id);
+    if (session !== undefined) await checkSession(caller, session, sessions, 'write');
+    if (session === undefined || !(await sessions.renew(session)))
+      throw new Refusal(404, `Session id '${id}' not found`);
     return consulJson(context, [sessionView(session)]);
   });
   app.put('/session/destroy/:id', async (context) => {
-    await callers.checkWriter(context);
-    await sessions.destroy(idOf(context));
+    const caller = await access.checkWriter(context);
+    const { session } = await sessions.get(idOf(context));
+    if (session !== undefined) {
+      await checkSession(caller, session, sessions, 'write');
+      await sessions.destroy(session);
+    }
     return consulJson(context, true);
   });
   return app;

@@ -1,14 +1,18 @@
 /** A session of Consul's API, which can hold locks: its request, its value in the store, and its JSON. */
 import { z } from 'zod';
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { goDurationMs } from '../../../core/util/go-duration.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { plainFields } from '../form.ts';
+import { type OnDamaged, parseRecord } from './damaged.ts';
+import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
 
 const NS_PER_MS = 1e6;
 const TTL_MS_MIN = 10_000;
 const TTL_MS_MAX = 24 * 3_600_000;
 const LOCK_DELAY_NS = 15e9;
+const LOCK_DELAY_NS_MAX = LOCK_DELAY_SECONDS_MAX * 1e9;
 /** Consul takes a lower number for seconds. */
 const NANOSECONDS_MIN = 1_000;
 /** The check of the node, on which sessions depend. */
@@ -18,11 +22,13 @@ const stored = z.object({
   id: z.string(),
   name: z.string(),
   node: z.string(),
-  lockDelayNs: z.number(),
+  lockDelayNs: z.number().nonnegative().transform(capLockDelay),
   behavior: z.enum(['release', 'delete']),
   /** A Go duration; empty if the session lives as long as its agent. */
-  ttl: z.string(),
+  ttl: z.string().refine((ttl) => ttl === '' || goDurationMs(ttl) !== undefined),
   checks: z.array(z.string()),
+  /** The caller that created the session; empty if it was anonymous. Agents of 0.2.0 do not record it. */
+  owner: z.string().optional(),
 });
 export type NewSession = z.infer<typeof stored>;
 
@@ -32,14 +38,13 @@ export interface Session extends NewSession {
 }
 
 /** Returns undefined if another program has written something else to the key. */
-export function readSession(pair: KeyValue | undefined): Session | undefined {
-  if (pair === undefined) return undefined;
-  try {
-    const session = stored.parse(JSON.parse(Buffer.from(pair.value).toString('utf8')));
-    return { ...session, lease: pair.lease, created: pair.create_revision };
-  } catch {
-    return undefined;
-  }
+export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): Session | undefined {
+  const session = pair && parseRecord(pair, stored, onDamaged);
+  if (pair === undefined || session === undefined) return undefined;
+  if (pair.lease === 0n) onDamaged(pair, 'the session has no lease');
+  else if (sessionKey(session.id) !== byteStringToUtf8(pair.key)) onDamaged(pair, 'the id does not match the key');
+  else return { ...session, lease: pair.lease, created: pair.create_revision };
+  return undefined;
 }
 
 /** Reads the request for a session of this node. Like Consul, it ignores unknown fields. @throws Refusal */
@@ -61,7 +66,15 @@ export function sessionOf(body: unknown, id: string, node: string): NewSession {
   const checks = checksOf(fields.checks ?? fields.nodechecks);
   const ttl = text('ttl');
   if (ttl !== '') checkTtl(ttl);
-  return { id, name: text('name'), node, lockDelayNs: lockDelayNs(fields.lockdelay), behavior, ttl, checks };
+  return {
+    id,
+    name: text('name'),
+    node,
+    lockDelayNs: capLockDelay(lockDelayNs(fields.lockdelay)),
+    behavior,
+    ttl,
+    checks,
+  };
 }
 
 /** The milliseconds of a TTL; undefined if the session has none. */
@@ -89,6 +102,10 @@ function checkTtl(ttl: string): void {
   if (ms === undefined) throw new Refusal(500, `Session TTL '${ttl}' invalid: time: invalid duration ${ttl}`);
   if (ms >= TTL_MS_MIN && ms <= TTL_MS_MAX) return;
   throw new Refusal(500, `Invalid Session TTL '${ms * NS_PER_MS}', must be between [10s=24h0m0s]`);
+}
+
+function capLockDelay(ns: number): number {
+  return Math.min(Math.round(ns), LOCK_DELAY_NS_MAX);
 }
 
 function lockDelayNs(given: unknown): number {

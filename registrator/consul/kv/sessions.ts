@@ -8,11 +8,12 @@ import { follow } from '../../../client/follow.ts';
 import { keyBytes } from '../../../client/key.ts';
 import { absent, put } from '../../../client/recipes/ops.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
 import { type Logger, messageOf } from '../../../host/log.ts';
 import { sleep } from '../../../host/wait.ts';
-import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey } from './entry.ts';
+import type { OnDamaged } from './damaged.ts';
+import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
 import { readSession, type Session, sessionOf, ttlMs } from './session.ts';
 import type { KvStore } from './store.ts';
 
@@ -24,21 +25,29 @@ const OTHERS_MS = 500;
 /** Delay after the store has refused the agent, in milliseconds. */
 const REFUSED_MS = 60_000;
 
+interface SessionsOptions {
+  readonly node: string;
+  readonly log: Logger;
+  readonly onDamaged: OnDamaged;
+}
+
 export class Sessions {
   readonly #client: Client;
   readonly #store: KvStore;
   readonly #node: string;
   readonly #log: Logger;
+  readonly #onDamaged: OnDamaged;
   readonly #stop = new AbortController();
   /** The leases of this agent's sessions without a TTL. */
   readonly #own = new Set<bigint>();
   readonly #running: Promise<unknown>;
 
-  constructor(client: Client, store: KvStore, { node, log }: { node: string; log: Logger }) {
+  constructor(client: Client, store: KvStore, { node, log, onDamaged }: SessionsOptions) {
     this.#client = client;
     this.#store = store;
     this.#node = node;
     this.#log = log;
+    this.#onDamaged = onDamaged;
     this.#running = Promise.all([this.#renew(), this.#followLocks()]);
   }
 
@@ -47,8 +56,8 @@ export class Sessions {
     await this.#running;
   }
 
-  async create(body: unknown): Promise<string> {
-    const session = sessionOf(body, randomUUID(), this.#node);
+  async create(body: unknown, owner: string): Promise<string> {
+    const session = { ...sessionOf(body, randomUUID(), this.#node), owner };
     const ms = ttlMs(session);
     const seconds = ms === undefined ? OWN_TTL_SECONDS : Math.ceil((2 * ms) / 1_000);
     const { ID: lease } = await this.#client.leaseGrant(seconds);
@@ -61,26 +70,28 @@ export class Sessions {
 
   async get(id: string): Promise<{ session: Session | undefined; revision: number }> {
     const { kvs, header } = await this.#client.range({ key: keyBytes(sessionKey(id)) });
-    return { session: readSession(kvs[0]), revision: header!.revision };
+    return { session: readSession(kvs[0], this.#onDamaged), revision: header!.revision };
   }
 
   async list(): Promise<{ sessions: Session[]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(SESSIONS_ROOT);
-    return { sessions: kvs.map(readSession).filter((one) => one !== undefined), revision };
+    return { sessions: kvs.flatMap((pair) => readSession(pair, this.#onDamaged) ?? []), revision };
   }
 
-  /** Returns undefined if the session has ended. */
-  async renew(id: string): Promise<Session | undefined> {
-    const { session } = await this.get(id);
-    if (session === undefined) return undefined;
+  /** Returns the keys whose locks the session holds. */
+  async lockedKeys({ lease }: Session): Promise<string[]> {
+    const { keys } = await this.#client.leaseTimeToLive(lease, { keys: true });
+    return keysOfLocks(keys);
+  }
+
+  /** Returns false if the session has ended. */
+  async renew(session: Session): Promise<boolean> {
     const { TTL: left } = await this.#client.leaseKeepAliveOnce(session.lease);
-    return left > 0n ? session : undefined;
+    return left > 0n;
   }
 
-  async destroy(id: string): Promise<void> {
-    const { session } = await this.get(id);
-    if (session === undefined) return;
-    const { keys } = await this.#client.leaseTimeToLive(session.lease, { keys: true });
+  async destroy(session: Session): Promise<void> {
+    const keys = await this.lockedKeys(session);
     try {
       await this.#client.leaseRevoke(session.lease);
     } catch (error) {
@@ -88,12 +99,18 @@ export class Sessions {
     }
     this.#own.delete(session.lease);
     // The client may look at the locks right after the response.
-    await this.#endLocks(keys.map((key) => byteStringToUtf8(key)));
+    await this.#endLocks(keys);
   }
 
   async #endLocks(keys: readonly string[], node?: string): Promise<void> {
     for (const key of keys) {
-      if (key.startsWith(`${LOCKS_ROOT}/`)) await this.#store.endLock(key.slice(LOCKS_ROOT.length), node);
+      try {
+        await this.#store.endLock(key, node);
+      } catch (error) {
+        // For example, a record can name a key outside the agent's permissions. The other locks must still end.
+        if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+        this.#onDamaged({ key: keyBytes(stateKey(key)) }, `cannot release the lock: ${error.message}`);
+      }
     }
   }
 
@@ -112,10 +129,10 @@ export class Sessions {
 
   /** Ends the locks whose sessions have ended while no agent was there. */
   async #endOldLocks(live: readonly KeyValue[]): Promise<void> {
-    const locked = new Set(live.map(({ key }) => byteStringToUtf8(key)));
+    const locked = new Set(keysOfLocks(live.map(({ key }) => key)));
     const { kvs } = await this.#client.getPrefix(`${STATES_ROOT}/`);
-    const held = kvs.filter((pair) => readState(pair).held !== undefined);
-    const keys = held.map(({ key }) => `${LOCKS_ROOT}${byteStringToUtf8(key).slice(STATES_ROOT.length)}`);
+    const held = kvs.filter((pair) => readState(pair, this.#onDamaged).held !== undefined);
+    const keys = held.map(({ key }) => byteStringToUtf8(key).slice(STATES_ROOT.length));
     await this.#endLocks(keys.filter((key) => !locked.has(key)));
   }
 
@@ -131,13 +148,23 @@ export class Sessions {
           isKnown = true;
         }
         for (const lease of this.#own) {
-          const { TTL: left } = await this.#client.leaseKeepAliveOnce(lease, { signal });
-          if (left <= 0n) this.#own.delete(lease);
+          await this.#renewOwn(lease);
         }
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
       }
       await sleep(RENEWAL_MS, signal);
+    }
+  }
+
+  async #renewOwn(lease: bigint): Promise<void> {
+    try {
+      const { TTL: left } = await this.#client.leaseKeepAliveOnce(lease, { signal: this.#stop.signal });
+      if (left <= 0n) this.#own.delete(lease);
+    } catch (error) {
+      // For example, the lease has a key outside the agent's permissions. The other sessions must stay alive.
+      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+      this.#onDamaged({ key: SESSIONS_ROOT }, `cannot renew lease ${lease.toString(16)}: ${error.message}`);
     }
   }
 
@@ -150,7 +177,7 @@ export class Sessions {
           if (step.kind === 'list') await this.#endOldLocks(step.kvs);
           else {
             const gone = step.events.filter(({ type }) => type === EventType.values.DELETE);
-            if (gone.length > 0) void this.#endSoon(gone.map(({ kv }) => byteStringToUtf8(kv.key)));
+            if (gone.length > 0) void this.#endSoon(keysOfLocks(gone.map(({ kv }) => kv.key)));
           }
         }
       } catch (error) {
@@ -160,4 +187,10 @@ export class Sessions {
       }
     }
   }
+}
+
+/** Returns the keys that the lock records among `records` belong to. */
+function keysOfLocks(records: readonly ByteString[]): string[] {
+  const locks = records.filter((key) => key.startsWith(`${LOCKS_ROOT}/`));
+  return locks.map((key) => byteStringToUtf8(key).slice(LOCKS_ROOT.length));
 }

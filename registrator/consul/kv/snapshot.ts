@@ -3,7 +3,8 @@ import type { KeyCalls } from '../../../client/key-calls.ts';
 import { get } from '../../../client/recipes/ops.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../core/wire/messages.ts';
-import { delayKey, type Entry, entryOf, lockKey, sessionKey, stateKey } from './entry.ts';
+import type { OnDamaged } from './damaged.ts';
+import { delayKey, type Entry, entryOf, lockKey, readState, sessionKey, stateKey } from './entry.ts';
 import type { Base, Operation } from './operations.ts';
 import { getTree, packed, unpacked } from './requests.ts';
 import { readSession, type Session } from './session.ts';
@@ -12,10 +13,10 @@ interface Cell {
   readonly value: KeyValue | undefined;
   readonly state: KeyValue | undefined;
   readonly isLocked: boolean;
-  readonly isDelayed: boolean;
+  readonly delay: KeyValue | undefined;
 }
 
-const EMPTY: Cell = { value: undefined, state: undefined, isLocked: false, isDelayed: false };
+const EMPTY: Cell = { value: undefined, state: undefined, isLocked: false, delay: undefined };
 
 export class Snapshot implements Base {
   readonly revision: number;
@@ -54,7 +55,7 @@ export class Snapshot implements Base {
   }
 
   isDelayed(key: string): boolean {
-    return this.cell(key).isDelayed;
+    return this.cell(key).delay !== undefined;
   }
 
   session(id: string): Session | undefined {
@@ -71,7 +72,11 @@ export class Snapshot implements Base {
 }
 
 /** Returns undefined if there are too many operations for one request. */
-export async function readSnapshot(client: KeyCalls, operations: readonly Operation[]): Promise<Snapshot | undefined> {
+export async function readSnapshot(
+  client: KeyCalls,
+  operations: readonly Operation[],
+  onDamaged: OnDamaged,
+): Promise<Snapshot | undefined> {
   const points = operations.filter(({ verb }) => !verb.endsWith('-tree'));
   const keys = [...new Set(points.map(({ key }) => key))];
   const trees = [...new Set(operations.filter(({ verb }) => verb === 'get-tree').map(({ key }) => key))];
@@ -88,21 +93,27 @@ export async function readSnapshot(client: KeyCalls, operations: readonly Operat
   const next = (): readonly KeyValue[] => found.next().value ?? [];
   const cells = new Map(
     keys.map((key) => {
-      const [[value], [state], locked, delayed] = [next(), next(), next(), next()];
-      return [key, { value, state, isLocked: locked.length > 0, isDelayed: delayed.length > 0 }];
+      const [[value], [state], locked, [delay]] = [next(), next(), next(), next()];
+      // Reported here, because evaluating the snapshot has no side effects.
+      readState(state, onDamaged);
+      return [key, { value, state, isLocked: locked.length > 0, delay }];
     }),
   );
-  const sessions = new Map(ids.map((id) => [id, readSession(next()[0])]));
-  const listed = new Map(trees.map((prefix) => [prefix, entriesOf(next(), next())]));
+  const sessions = new Map(ids.map((id) => [id, readSession(next()[0], onDamaged)]));
+  const listed = new Map(trees.map((prefix) => [prefix, entriesOf(next(), next(), onDamaged)]));
   return new Snapshot(header!.revision, cells, listed, sessions);
 }
 
 /** Joins the values with their states. */
-export function entriesOf(values: readonly KeyValue[], states: readonly KeyValue[]): [key: string, Entry][] {
+export function entriesOf(
+  values: readonly KeyValue[],
+  states: readonly KeyValue[],
+  onDamaged: OnDamaged,
+): [key: string, Entry][] {
   const byKey = new Map(states.map((pair) => [byteStringToUtf8(pair.key), pair]));
   return values.map((pair) => {
     const key = byteStringToUtf8(pair.key);
-    return [key, entryOf(pair, byKey.get(stateKey(key)))!];
+    return [key, entryOf(pair, byKey.get(stateKey(key)), onDamaged)!];
   });
 }
 

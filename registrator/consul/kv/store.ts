@@ -6,10 +6,11 @@ import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { Backoff, sleep } from '../../../host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { commitOf } from './commit.ts';
-import { delayKey, type Entry, lockKey, readState, stateKey, stateText } from './entry.ts';
+import type { OnDamaged } from './damaged.ts';
+import { delayKey, type Entry, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey, stateText } from './entry.ts';
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
 import { packed, touch } from './requests.ts';
-import { entriesOf, readSnapshot } from './snapshot.ts';
+import { entriesOf, readSnapshot, type Snapshot } from './snapshot.ts';
 
 /** Limit on attempts for one transaction while others change the same keys. */
 const ATTEMPTS_MAX = 50;
@@ -24,9 +25,11 @@ export interface Outcome {
 
 export class KvStore {
   readonly #client: Client;
+  readonly #onDamaged: OnDamaged;
 
-  constructor(client: Client) {
+  constructor(client: Client, onDamaged: OnDamaged) {
     this.#client = client;
+    this.#onDamaged = onDamaged;
   }
 
   /** Runs all operations or none. `reason` is kept with the change. */
@@ -34,13 +37,14 @@ export class KvStore {
     const backoff = new Backoff(1, 100);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await sleep(backoff.next());
-      const snapshot = await readSnapshot(this.#client, operations);
+      const snapshot = await readSnapshot(this.#client, operations, this.#onDamaged);
       if (snapshot === undefined) throw tooMany();
       const abandoned = snapshot.abandoned();
       if (abandoned.length > 0) {
         for (const key of abandoned) await this.endLock(key);
         continue;
       }
+      if (await this.#endOverdueDelays(operations, snapshot)) continue;
       const { draft, results, failures } = evaluate(operations, snapshot);
       const { compare, writes } = commitOf(draft, snapshot);
       if (failures.length > 0 || writes.length === 0) return { results, failures, revision: snapshot.revision };
@@ -60,14 +64,14 @@ export class KvStore {
   async read(key: string): Promise<{ entry: Entry | undefined; revision: number }> {
     const { header, responses } = await this.#client.txn({ success: [get(key), get(stateKey(key))] });
     const [values, states] = responses.map(({ response_range: range }) => range?.kvs ?? []);
-    return { entry: entriesOf(values!, states!)[0]?.[1], revision: header!.revision };
+    return { entry: entriesOf(values!, states!, this.#onDamaged)[0]?.[1], revision: header!.revision };
   }
 
   /** Returns all keys that begin with the prefix, in their order. */
   async list(prefix: string): Promise<{ entries: [key: string, Entry][]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(prefix);
     const states = kvs.length === 0 ? [] : (await this.#client.getPrefix(stateKey(prefix), { revision })).kvs;
-    return { entries: entriesOf(kvs, states), revision };
+    return { entries: entriesOf(kvs, states, this.#onDamaged), revision };
   }
 
   /** Returns all keys that begin with the prefix, without their values. */
@@ -84,7 +88,7 @@ export class KvStore {
   async endLock(key: string, node?: string): Promise<void> {
     const found = await this.#client.txn({ success: [get(key), get(stateKey(key)), get(lockKey(key))] });
     const [value, state, lock] = [0, 1, 2].map((at) => pairAt(found, at));
-    const { held, ...rest } = readState(state);
+    const { held, ...rest } = readState(state, this.#onDamaged);
     if (held === undefined || lock !== undefined || (node !== undefined && node !== held.node)) return;
     const isKept = value !== undefined && !held.deletes;
     const text = isKept ? stateText(rest) : undefined;
@@ -102,6 +106,26 @@ export class KvStore {
       ],
     });
     if (!succeeded && lease !== undefined) await this.#client.leaseRevoke(lease);
+  }
+
+  /** Agents of 0.2.0 write lock delays of any length. Returns whether one was past the limit. */
+  async #endOverdueDelays(operations: readonly Operation[], snapshot: Snapshot): Promise<boolean> {
+    let hasEnded = false;
+    for (const { verb, key } of operations) {
+      const { delay } = snapshot.cell(key);
+      if (verb !== 'lock' || delay === undefined) continue;
+      if (delay.lease === 0n) this.#onDamaged(delay, 'the lock delay has no lease');
+      else {
+        const { grantedTTL, TTL } = await this.#client.leaseTimeToLive(delay.lease);
+        if (grantedTTL - TTL <= LOCK_DELAY_SECONDS_MAX) continue;
+      }
+      await this.#client.txn({
+        compare: [unchanged(delayKey(key), delay.mod_revision)],
+        success: [del(delayKey(key))],
+      });
+      hasEnded = true;
+    }
+    return hasEnded;
   }
 }
 

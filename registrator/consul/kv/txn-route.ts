@@ -13,7 +13,7 @@ const FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session', 'namespace'
 /** What Consul adds to the answers of transactions that only read. */
 const READ_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLevel: '' };
 
-export function txnRoute({ root, store, callers }: KvParts): Hono {
+export function txnRoute({ root, store, access }: KvParts): Hono {
   const app = new Hono().basePath('/v1');
   app.onError(answerError);
   app.use('/txn', limitValues);
@@ -23,7 +23,7 @@ export function txnRoute({ root, store, callers }: KvParts): Hono {
       span: { key, isPrefix: verb.endsWith('-tree') },
       writes: isWrite(verb),
     }));
-    if (accesses.length > 0) await callers.check(context, accesses);
+    await access.check(context, accesses);
     const { results, failures, revision } = await store.run(operations);
     const onlyReads = accesses.every(({ writes }) => !writes);
     const views = results.map(({ key, entry, withValue }) => {

@@ -4,16 +4,20 @@ import { Hono } from 'hono';
 import { Client } from '../../../client/index.ts';
 import { type AgentOptions, startAgent } from '../../../registrator/agent.ts';
 import { serveApi } from '../../../registrator/api/serve.ts';
+import { Callers } from '../../../registrator/consul/access/callers.ts';
+import { guardRoutes } from '../../../registrator/consul/access/guard.ts';
 import { apiSources } from '../../../registrator/consul/agent/sources.ts';
 import { discoveryRoutes } from '../../../registrator/consul/discovery.ts';
 import { externalRoutes } from '../../../registrator/consul/external.ts';
 import { openKv } from '../../../registrator/consul/kv/open.ts';
+import { leaderCheck } from '../../../registrator/consul/quorum.ts';
 import { Waits } from '../../../registrator/consul/waits.ts';
 import { Catalog } from '../../../registrator/dns/catalog.ts';
 import type { HttpAddress } from '../../../registrator/operate/serve.ts';
 import { recordingLog } from '../store.ts';
 
 export interface ApiAgentOptions extends Partial<AgentOptions> {
+  /** One or more, comma-separated. */
   endpoint: string;
   /** `NAME:PASSWORD` of the agent's user. */
   user?: string;
@@ -41,7 +45,8 @@ export async function startApiAgent(options: ApiAgentOptions) {
     ...rest
   } = options;
   const [user, password] = login.split(':');
-  const client = new Client({ endpoints: [endpoint], ...(user && { user, password: password! }) });
+  const endpoints = endpoint.split(',');
+  const client = new Client({ endpoints, ...(user && { user, password: password! }) });
   const log = recordingLog();
   const sources = apiSources(stateDir, allowCommands);
   const agent = await startAgent(
@@ -56,14 +61,19 @@ export async function startApiAgent(options: ApiAgentOptions) {
   );
   const catalog = discovery ? new Catalog(client, '/catalog/', log) : undefined;
   const node = rest.hostname ?? 'h1';
-  const connect = (credentials: object) => new Client({ endpoints: [endpoint], ...credentials });
+  const connect = (credentials: object) => new Client({ endpoints, ...credentials });
+  const callers = new Callers(client, { connect, requireToken: false });
+  callers.start();
+  const { layouts = [] } = rest;
   const waits = new Waits();
-  const kv = prefix === undefined ? undefined : openKv(client, { prefix, node, anyoneWrites, connect, log, waits });
+  const kv = prefix === undefined ? undefined : openKv(client, { prefix, node, anyoneWrites, callers, log, waits });
   const more = new Hono();
   if (catalog !== undefined) more.route('/', discoveryRoutes(catalog, waits));
-  if (catalog !== undefined) more.route('/', externalRoutes({ client, catalog, layouts: rest.layouts ?? [] }));
+  if (catalog !== undefined) more.route('/', externalRoutes({ client, catalog, layouts, callers }));
   if (kv !== undefined) more.route('/', kv.routes);
-  const http = await serveApi(agent, sources, api, more);
+  const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  const hasLeader = leaderCheck(agent, client, layouts);
+  const http = await serveApi(agent, sources, api, more, [], { waits, guard, hasLeader });
   const url = `http://127.0.0.1:${http.port}`;
   return {
     agent,
@@ -79,6 +89,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
       await http.close();
       await catalog?.close();
       await kv?.close();
+      callers.close();
       await agent.close(policy);
       client.close();
     },

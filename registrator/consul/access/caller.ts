@@ -1,0 +1,73 @@
+/** A caller that has presented a token, and what the store permits it. */
+import type { CallOptions } from '../../../client/api.ts';
+import type { Client } from '../../../client/client.ts';
+import { keyBytes, prefixRange } from '../../../client/key.ts';
+import { absent, del } from '../../../client/recipes/ops.ts';
+import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import { Compare, CompareResult, DeleteRangeRequest, type RequestOp } from '../../../core/wire/messages.ts';
+import { Refusal } from '../../api/refusal.ts';
+import { countSpan, packed, type Span } from '../kv/requests.ts';
+
+export interface Access {
+  readonly span: Span;
+  readonly writes: boolean;
+}
+
+export class Caller {
+  /** The same for all passwords and JWTs of one user. Unverified until the store has accepted a request. */
+  readonly id: string;
+  readonly #client: Client;
+
+  /** `client` has the caller's credentials. */
+  constructor(id: string, client: Client) {
+    this.id = id;
+    this.#client = client;
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  /**
+   * The store checks the permissions of a transaction even if its comparison fails, so this changes nothing. Without
+   * accesses, it only verifies the token. Rejects with a {@link Refusal} if the token is invalid.
+   */
+  async may(accesses: readonly Access[], options?: CallOptions): Promise<boolean> {
+    const success = packed(accesses.map(operationOf), 2);
+    if (success === undefined) throw new Refusal(413, 'Transaction contains too many operations for the store');
+    const compare = accesses.slice(0, 1).flatMap(({ span: { key } }) => [absent(key), present(key)]);
+    try {
+      await this.#client.txn({ compare, success }, options);
+      return true;
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+      if (error.status === GrpcStatus.PERMISSION_DENIED) return false;
+      throw new Refusal(403, `ACL not found: ${error.message}`);
+    }
+  }
+
+  /** @throws Refusal */
+  async check(accesses: readonly Access[], options?: CallOptions): Promise<void> {
+    if (!(await this.may(accesses, options))) throw new Refusal(403, 'Permission denied');
+  }
+}
+
+export function keyAccess(key: string, writes: boolean): Access {
+  return { span: { key, isPrefix: false }, writes };
+}
+
+export function prefixAccess(key: string, writes: boolean): Access {
+  return { span: { key, isPrefix: true }, writes };
+}
+
+function present(key: string): Compare {
+  return { ...defaults(Compare), key: keyBytes(key), result: CompareResult.values.GREATER, version: 0 };
+}
+
+/** A deletion stands for any write: unlike puts, deletions may overlap in one transaction. */
+function operationOf({ span, writes }: Access): RequestOp {
+  if (!writes) return countSpan(span);
+  if (!span.isPrefix) return del(span.key);
+  return { request_delete_range: { ...defaults(DeleteRangeRequest), ...prefixRange(span.key) } };
+}

@@ -1,0 +1,18 @@
+/** The permissions that stand for a service: those on the keys that the agent writes for it. */
+import type { Service } from '../../service.ts';
+import { entriesOf } from '../../write/entries.ts';
+import type { Layout } from '../../write/layouts.ts';
+import { type Access, keyAccess, prefixAccess } from './caller.ts';
+
+export function serviceAccesses(services: readonly Service[], layouts: readonly Layout[], writes: boolean): Access[] {
+  return services.flatMap((service) => {
+    const keys = [...entriesOf([{ ...service, state: 'up' }], layouts).keys()];
+    // A service that no layout writes must not be open to every user.
+    return keys.length === 0 ? layoutAccesses(layouts, writes) : keys.map((key) => keyAccess(key, writes));
+  });
+}
+
+/** For requests that concern all services. */
+export function layoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
+  return layouts.map(({ root }) => prefixAccess(root, writes));
+}

@@ -1,0 +1,39 @@
+/** The token of a request: `NAME:PASSWORD` of a store user, or a token that the store has issued. */
+import { createHash } from 'node:crypto';
+import type { Context } from 'hono';
+import type { Credentials } from '../../../client/login.ts';
+import { Refusal } from '../../api/refusal.ts';
+
+/** Consul's clients send their token in one of these places. */
+export function tokenOf({ req }: Context): string | undefined {
+  const { 'x-consul-token': own, authorization = '' } = req.header();
+  const [, scheme, given = ''] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? [];
+  const sent = scheme?.toLowerCase() === 'basic' ? Buffer.from(given, 'base64').toString('utf8') : given;
+  return own || sent || req.query('token') || undefined;
+}
+
+/** @throws Refusal */
+export function credentialsOf(token: string): Credentials {
+  const colon = token.indexOf(':');
+  if (colon >= 0) return { user: token.slice(0, colon), password: token.slice(colon + 1) };
+  // HTTP/2 drops an invalid header, and the store would then identify the request by the agent's certificate.
+  if (!/^[!-~]+$/.test(token)) throw new Refusal(403, 'ACL not found: the token contains invalid characters');
+  return { token };
+}
+
+/** Identifies the holder of a token that the store has accepted, without revealing the token. */
+export function identityOf(token: string): string {
+  const user = credentialsOf(token).user ?? jwtUser(token);
+  return user === undefined ? `token:${createHash('sha256').update(token).digest('hex')}` : `user:${user}`;
+}
+
+function jwtUser(token: string): string | undefined {
+  const [, claims = '', signature] = token.split('.');
+  if (signature === undefined) return undefined;
+  try {
+    const { username } = JSON.parse(Buffer.from(claims, 'base64url').toString('utf8')) as { username?: unknown };
+    return typeof username === 'string' ? username : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,35 @@
+/** Any client of the store can write under `/_roster/consul/`, so readers skip and report what they cannot use. */
+import type { z } from 'zod';
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import type { KeyValue } from '../../../core/wire/messages.ts';
+import type { Logger } from '../../../host/log.ts';
+
+/** Limit on the reports that are remembered. Beyond it, nothing more is logged. */
+export const REPORTS_MAX = 1_000;
+
+export type OnDamaged = (record: Pick<KeyValue, 'key'>, reason: string) => void;
+
+/** Logs each key once per reason. */
+export function damageReporter(log: Logger): OnDamaged {
+  const reported = new Set<string>();
+  return ({ key }, reason) => {
+    const report = `${key} ${reason}`;
+    if (reported.has(report) || reported.size >= REPORTS_MAX) return;
+    reported.add(report);
+    log.warn({ key: byteStringToUtf8(key), reason }, 'skipping a damaged Consul record');
+  };
+}
+
+/** Returns undefined if the value is not JSON that matches the schema. */
+export function parseRecord<T>(pair: KeyValue, schema: z.ZodType<T>, onDamaged?: OnDamaged): T | undefined {
+  let json: unknown;
+  try {
+    json = JSON.parse(Buffer.from(pair.value).toString('utf8'));
+  } catch {
+    onDamaged?.(pair, 'the value is not JSON');
+    return undefined;
+  }
+  const { data, error } = schema.safeParse(json);
+  if (error !== undefined) onDamaged?.(pair, `invalid ${error.issues[0]!.path.join('.') || 'value'}`);
+  return data;
+}

@@ -1,0 +1,249 @@
+import { spawnSync } from 'node:child_process';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { identityOf } from '../../../registrator/consul/access/token.ts';
+import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { Actor } from '../../e2e/road/stage.ts';
+import { freePort } from '../../support/ports.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+import { startApiAgent } from '../api/agent.ts';
+import { startRelay } from '../store.ts';
+
+type Agent = Awaited<ReturnType<typeof startApiAgent>>;
+type Request = readonly [method: string, path: string, body?: unknown];
+
+let store: RunningRoster;
+let root: Client;
+let agent: Agent;
+
+const start = (endpoint: string, hostname: string) =>
+  startApiAgent({
+    endpoint,
+    hostname,
+    user: 'root:pw',
+    layouts: [parseLayout('json')],
+    discovery: true,
+    kv: '/config',
+  });
+const ask = (token: string, [method, path, body]: Request, at = agent) =>
+  at.ask(method, path, body, { 'x-consul-token': token });
+const status = async (token: string, request: Request, at = agent) => (await ask(token, request, at)).status;
+
+beforeAll(async () => {
+  store = await startRoster(['--bcrypt-cost', '4']);
+  const commands = ['user add root:pw', 'user grant-role root root', 'user add guest:pw', 'role add web'];
+  for (const user of ['ann', 'bob']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
+  for (const prefix of ['/config/web/', '/catalog/web/'])
+    commands.push(`role grant-permission web readwrite ${prefix} --prefix`);
+  for (const command of [...commands, 'auth enable']) {
+    expect(await rosterctl(['--endpoints', store.endpoint, ...command.split(' ')])).toMatchObject({ code: 0 });
+  }
+  root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
+  agent = await start(store.endpoint, 'h1');
+  await agent.agent.ready;
+});
+afterAll(async () => {
+  await agent?.stop();
+  root?.close();
+  await store?.stop();
+});
+
+describe('services', () => {
+  const web = { ID: 'web1', Name: 'web', Port: 80, Check: { TTL: '1h' } };
+  const external = { Node: 'ext', Address: '10.0.0.50', Service: { Service: 'web', Port: 80 } };
+
+  it('need permission on their own keys', async () => {
+    const requests: Request[] = [
+      ['PUT', '/v1/agent/service/register', web],
+      ['PUT', '/v1/agent/service/register', web],
+      ['PUT', '/v1/agent/check/register', { Name: 'more', ServiceID: 'web1', TTL: '1h' }],
+      ['PUT', '/v1/agent/check/pass/more'],
+      ['PUT', '/v1/agent/check/update/more', { Status: 'passing' }],
+      ['PUT', '/v1/agent/check/deregister/more'],
+      ['PUT', '/v1/agent/check/pass/service:web1'],
+      ['GET', '/v1/agent/service/web1'],
+      ['GET', '/v1/agent/health/service/id/web1'],
+      ['GET', '/v1/agent/health/service/name/web'],
+      ['PUT', '/v1/agent/service/maintenance/web1?enable=true'],
+      ['PUT', '/v1/agent/service/deregister/web1'],
+      ['PUT', '/v1/catalog/register', external],
+      ['GET', '/v1/catalog/service/web'],
+      ['GET', '/v1/health/service/web'],
+      ['GET', '/v1/health/checks/web'],
+      ['PUT', '/v1/catalog/deregister', { Node: 'ext' }],
+      ['POST', '/services', { name: 'web', id: 'w', port: 80, check: { ttl: '1h' } }],
+      ['GET', '/services/web/w'],
+      ['PUT', '/services/web/w/pass'],
+      ['PUT', '/services/web/w/maintenance'],
+      ['DELETE', '/services/web/w/maintenance'],
+      ['DELETE', '/services/web/w'],
+    ];
+    for (const request of requests) {
+      for (const token of ['guest:pw', 'ann:wrong']) expect(await status(token, request), request[1]).toBe(403);
+      await expect.poll(async () => [request, await status('ann:pw', request)]).toEqual([request, 200]);
+    }
+  });
+
+  it('need permission on the whole layout for lists and for the host', async () => {
+    const lists = ['agent/services', 'agent/checks', 'catalog/services', 'catalog/nodes', 'catalog/node/h1'];
+    const requests: Request[] = [
+      ...[...lists, 'health/node/h1', 'health/state/any'].map((path): Request => ['GET', `/v1/${path}`]),
+      ['GET', '/services'],
+      ['PUT', '/v1/agent/maintenance?enable=false'],
+      ['PUT', '/v1/agent/check/register', { Name: 'host', TTL: '1h' }],
+      ['PUT', '/v1/agent/check/pass/host'],
+      ['PUT', '/v1/agent/check/deregister/host'],
+    ];
+    for (const request of requests) {
+      expect([await status('ann:pw', request), await status('root:pw', request)], request[1]).toEqual([403, 200]);
+    }
+  });
+
+  it("cannot replace another team's service by reusing its id", async () => {
+    const db = { Node: 'ext2', Address: '10.0.0.51', Service: { ID: 'db', Service: 'db', Port: 1 } };
+    expect(await status('root:pw', ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }])).toBe(200);
+    expect(await status('root:pw', ['PUT', '/v1/catalog/register', db])).toBe(200);
+    expect(await status('ann:pw', ['PUT', '/v1/agent/service/register', { ...web, ID: 'db' }])).toBe(403);
+    const replacement = { ...db, Service: { ...db.Service, Service: 'web' } };
+    expect(await status('ann:pw', ['PUT', '/v1/catalog/register', replacement])).toBe(403);
+  });
+
+  it('keep the last decision while the store is unreachable', async () => {
+    const relay = await startRelay(store.endpoint);
+    const cutOff = await start(relay.endpoint, 'h2');
+    await cutOff.agent.ready;
+    onTestFinished(async () => {
+      await cutOff.stop({ kind: 'keep' });
+      await relay.close();
+    });
+    const requests: Request[] = [
+      ['PUT', '/v1/agent/service/register', web],
+      ['GET', '/v1/health/service/web'],
+      ['PUT', '/v1/agent/check/pass/service:web1'],
+    ];
+    for (const request of [requests[0]!, ...requests]) expect(await status('ann:pw', request, cutOff)).toBe(200);
+    relay.cut();
+    const statuses = (token: string) => Promise.all(requests.map((request) => status(token, request, cutOff)));
+    expect(await Promise.all([statuses('ann:pw'), statuses('guest:pw')])).toEqual([
+      [200, 200, 200],
+      [500, 500, 500],
+    ]);
+  });
+});
+
+describe('sessions', () => {
+  const create = async (token: string): Promise<string> =>
+    JSON.parse((await ask(token, ['PUT', '/v1/session/create', { LockDelay: '0s' }])).text).ID;
+  const manage = async (token: string, id: string) => [
+    await status(token, ['GET', `/v1/session/info/${id}`]),
+    await status(token, ['PUT', `/v1/session/renew/${id}`]),
+    await status(token, ['PUT', `/v1/session/destroy/${id}`]),
+  ];
+  const lock = async (id: string) =>
+    expect((await ask('ann:pw', ['PUT', `/v1/kv/web/${id}?acquire=${id}`])).text).toBe('true\n');
+  const [ALLOWED, DENIED] = [
+    [200, 200, 200],
+    [403, 403, 403],
+  ];
+
+  it('belong to their creator and to administrators', async () => {
+    const { token: issued } = await root.call(rpcs.authenticate, { name: 'ann', password: 'pw' });
+    for (const [creator, manager] of [
+      ['ann:pw', 'ann:pw'],
+      [issued, issued],
+      ['ann:pw', 'root:pw'],
+      ['', 'root:pw'],
+    ] as const) {
+      const id = await create(creator);
+      for (const other of ['guest:pw', 'bob:pw']) expect(await manage(other, id)).toEqual(DENIED);
+      for (const path of ['/v1/session/list', '/v1/session/node/h1']) {
+        expect((await ask('guest:pw', ['GET', path])).text).not.toContain(id);
+        expect((await ask(manager, ['GET', path])).text).toContain(id);
+      }
+      expect(await manage(manager, id)).toEqual(ALLOWED);
+    }
+  });
+
+  it('can be managed by users who may write all locked keys', async () => {
+    const id = await create('ann:pw');
+    await lock(id);
+    expect(await manage('guest:pw', id)).toEqual(DENIED);
+    expect(await manage('bob:pw', id)).toEqual(ALLOWED);
+  });
+
+  it('of 0.2.0, which have no owner, are protected by their locks', async () => {
+    const id = await create('ann:pw');
+    const { value, lease } = (await root.get(`/_roster/consul/sessions/${id}`))!;
+    const { owner: _owner, ...old } = JSON.parse(Buffer.from(value).toString());
+    await root.put(`/_roster/consul/sessions/${id}`, JSON.stringify(old), { lease });
+    expect(await status('ann:pw', ['PUT', `/v1/session/renew/${id}`])).toBe(200);
+    await lock(id);
+    expect(await manage('guest:pw', id)).toEqual(DENIED);
+    expect(await manage('ann:pw', id)).toEqual(ALLOWED);
+  });
+
+  it('keep their owner when a JWT is renewed', () => {
+    const jwt = `e30.${Buffer.from('{"username":"ann"}').toString('base64url')}.signature`;
+    expect(identityOf(jwt)).toBe(identityOf('ann:pw'));
+  });
+});
+
+it('authorizes a transaction that writes one key twice', async () => {
+  const set = { KV: { Verb: 'set', Key: 'web/twice' } };
+  expect(await status('ann:pw', ['PUT', '/v1/txn', [set, set]])).toBe(200);
+});
+
+it('rejects a token that cannot be sent to the store', async () => {
+  expect((await agent.ask('GET', '/v1/kv/web/a?token=%0A')).status).toBe(403);
+});
+
+describe('--api-require-token', () => {
+  const command = (endpoint: string, ...flags: string[]) => [
+    ...[rosterMain, 'registrator', '--no-docker', '--endpoints', endpoint, '--user', 'root:pw', '--layout', 'json'],
+    ...['--hostname', 'h3', '--ip', '10.0.0.7', '--consul-kv', '/config', '--api-require-token', ...flags],
+  ];
+  async function launch(endpoint: string) {
+    const [api, listen] = [await freePort(), await freePort()];
+    const actor = new Actor(process.execPath, command(endpoint, '--api', `${api}`, '--listen', `${listen}`));
+    onTestFinished(() => actor.end('SIGKILL'));
+    const get = async (port: number, path: string, token = '') =>
+      (await fetch(`http://127.0.0.1:${port}${path}`, { headers: { 'x-consul-token': token } })).status;
+    await expect.poll(() => get(api, '/ready')).toBe(200);
+    return { api, listen, get };
+  }
+
+  it('denies anonymous requests, except for probes', async () => {
+    const { api, listen, get } = await launch(store.endpoint);
+    const consul = ['kv/?keys', 'session/list', 'catalog/services', 'agent/self', 'agent/services'].map(
+      (path) => `/v1/${path}`,
+    );
+    const native = ['/services', '/sd/prometheus'];
+    for (const [port, paths] of [
+      [api, [...consul, ...native]],
+      [listen, native],
+    ] as const) {
+      for (const path of paths)
+        expect([await get(port, path), await get(port, path, 'root:pw')], path).toEqual([403, 200]);
+      for (const path of ['/health', '/ready', '/metrics']) expect(await get(port, path)).toBe(200);
+    }
+    expect(await get(api, '/v1/status/leader')).toBe(200);
+    for (const path of ['catalog/register', 'agent/service/register', 'session/create', 'kv/a', 'txn']) {
+      expect((await fetch(`http://127.0.0.1:${api}/v1/${path}`, { method: 'PUT', body: '[]' })).status).toBe(403);
+    }
+  });
+
+  it('denies tokens that a store without authentication cannot verify', async () => {
+    const open = await startRoster();
+    onTestFinished(() => open.stop());
+    const { api, get } = await launch(open.endpoint);
+    for (const path of ['/v1/kv/?keys', '/services']) expect(await get(api, path, 'anything')).toBe(403);
+  });
+
+  it('conflicts with --consul-kv-writes', async () => {
+    const flags = command(store.endpoint, '--api', `${await freePort()}`, '--consul-kv-writes');
+    const { stderr } = spawnSync(process.execPath, flags, { encoding: 'utf8', timeout: 120_000 });
+    expect(stderr).toContain('--consul-kv-writes allows writes without a token');
+  });
+});
