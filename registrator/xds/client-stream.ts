@@ -60,6 +60,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
   readonly #subscriptions = new Map<string, Subscription>();
   #node = '';
   #zone = '';
+  #isEnvoy = false;
   #answers = 0;
 
   constructor(responder: Responder<DiscoveryResponse>, options: ClientStreamOptions) {
@@ -79,11 +80,14 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     if (node !== undefined) {
       this.#node = node.id;
       this.#zone = node.locality?.zone ?? '';
+      this.#isEnvoy = node.user_agent_name === 'envoy';
     }
     if (type !== ENDPOINTS && !FIXED.has(type)) return;
     if (names.length === 0 && !this.#subscriptions.has(type)) {
-      // Envoy asks for everything in this way.
-      this.#refuse(GrpcStatus.UNIMPLEMENTED, 'this server is for gRPC clients, which ask for services by name');
+      // Envoy asks for everything in this way. grpc-java sends this for types that it gets from another server.
+      if (this.#isEnvoy) {
+        this.#refuse(GrpcStatus.UNIMPLEMENTED, 'this server is for gRPC clients, which ask for services by name');
+      }
       return;
     }
     const subscription = this.#subscriptionTo(type);

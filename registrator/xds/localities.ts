@@ -1,4 +1,5 @@
 /** Arranges the instances of a service as gRPC's load balancing wants them: by priority, zone and weight. */
+import { isIPv6, SocketAddress } from 'node:net';
 import { formatPlace, type Instance } from '../../client/discovery/instance.ts';
 import { priorityOf } from '../dns/records.ts';
 import type { LocalityLbEndpoints } from './messages.ts';
@@ -55,8 +56,18 @@ function withPriority(groups: readonly Group[], priority: number): LocalityLbEnd
  * has one twice, as when it is registered again with another id.
  */
 function distinct(instances: readonly Instance[]): Instance[] {
-  const inOrder = instances.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const inOrder = instances
+    .map((instance) => ({ ...instance, ip: canonicalize(instance.ip) }))
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
   return [...new Map(inOrder.map((instance) => [formatPlace(instance), instance])).values()];
+}
+
+/** Clients compare parsed addresses, so all spellings of one must become the same string. */
+function canonicalize(ip: string): string {
+  if (!isIPv6(ip)) return ip;
+  const { address } = new SocketAddress({ address: ip.split('%')[0]!, family: 'ipv6' });
+  // An IPv4-mapped address reaches the same socket as the IPv4 address.
+  return address.replace(/^::ffff:(?=\d+\.)/, '');
 }
 
 function getOrAdd<K, V>(map: Map<K, V>, key: K, make: () => V): V {

@@ -1,6 +1,6 @@
 /**
  * The messages of xDS (API version 3) that gRPC clients need, with the fields that the agent reads or writes. Names and
- * numbers are those of Envoy's API; a client ignores what is not set.
+ * numbers are those of Envoy's API; a client applies its default to a field that is not set, which is not always "off".
  */
 import {
   bytes,
@@ -26,7 +26,11 @@ const UInt32Value = message('google.protobuf.UInt32Value', { value: uint32(1) })
 
 const Locality = message('envoy.config.core.v3.Locality', { region: string(1), zone: string(2), sub_zone: string(3) });
 
-const Node = message('envoy.config.core.v3.Node', { id: string(1), locality: sub(4, () => Locality) });
+const Node = message('envoy.config.core.v3.Node', {
+  id: string(1),
+  locality: sub(4, () => Locality),
+  user_agent_name: string(6),
+});
 
 const Status = message('google.rpc.Status', { code: int32(1), message: string(2) });
 
@@ -105,11 +109,21 @@ const EdsClusterConfig = message('envoy.config.cluster.v3.Cluster.EdsClusterConf
   eds_config: sub(1, () => ConfigSource),
 });
 
+/** Without a priority, which is then DEFAULT, the only one that gRPC reads. */
+const Thresholds = message('envoy.config.cluster.v3.CircuitBreakers.Thresholds', {
+  max_requests: sub(4, () => UInt32Value),
+});
+
+const CircuitBreakers = message('envoy.config.cluster.v3.CircuitBreakers', {
+  thresholds: repeated(sub(1, () => Thresholds)),
+});
+
 /** Without a policy for load balancing, which is then round robin. */
 export const Cluster = message('envoy.config.cluster.v3.Cluster', {
   name: string(1),
   type: enumeration(2, DiscoveryType),
   eds_cluster_config: sub(3, () => EdsClusterConfig),
+  circuit_breakers: sub(10, () => CircuitBreakers),
 });
 
 // ---- endpoints

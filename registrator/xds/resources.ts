@@ -15,6 +15,12 @@ import {
   Router,
 } from './messages.ts';
 
+/**
+ * Without a circuit breaker, clients drop calls above 1,024 concurrent ones (gRFC A32). It cannot be disabled; this
+ * limit also fits a signed 32-bit integer.
+ */
+const CONCURRENT_CALLS_MAX = 2 ** 31 - 1;
+
 export const typeUrl = ({ name }: MessageType<object>): string => `type.googleapis.com/${name}`;
 
 function pack<T extends object>(type: MessageType<T>, message: Partial<T>): Any {
@@ -31,7 +37,12 @@ export function listener(name: string): Any {
 }
 
 export function cluster(name: string): Any {
-  return pack(Cluster, { name, type: DiscoveryType.values.EDS, eds_cluster_config: { eds_config: { ads: {} } } });
+  return pack(Cluster, {
+    name,
+    type: DiscoveryType.values.EDS,
+    eds_cluster_config: { eds_config: { ads: {} } },
+    circuit_breakers: { thresholds: [{ max_requests: { value: CONCURRENT_CALLS_MAX } }] },
+  });
 }
 
 export function endpoints(name: string, localities: LocalityLbEndpoints[]): Any {

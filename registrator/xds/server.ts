@@ -14,7 +14,6 @@ import { grpcHandler } from '../../grpc/server/server.ts';
 import { type Logger, messageOf } from '../../host/log.ts';
 import type { Catalog } from '../dns/catalog.ts';
 import { followTls, readTls, type TlsFiles } from '../operate/certificate.ts';
-import { CONNECTIONS_MAX } from '../operate/serve.ts';
 import { Assignments } from './assignments.ts';
 import { ClientStream } from './client-stream.ts';
 import { DiscoveryRequest, DiscoveryResponse } from './messages.ts';
@@ -22,8 +21,10 @@ import { Usage } from './usage.ts';
 
 /** Limit on a request. It has the names of up to 1,000 services. */
 export const REQUEST_BYTES_MAX = 256 * 1024;
-/** Limit on the streams of all clients. A program in Go opens one for each service that it calls. */
+/** Limit on the streams of all clients. */
 export const STREAMS_MAX = 10_000;
+/** grpc-go opens a connection with one stream for each service that it calls. */
+const CONNECTIONS_MAX = STREAMS_MAX;
 const HANDSHAKE_MS = 10_000;
 /** Finds clients whose host has gone, so that they do not count as connections for hours. */
 const KEEPALIVE_MS = 60_000;

@@ -26,21 +26,31 @@ const GREETER = {
 
 export interface Greeter {
   readonly port: number;
+  /** Leaves all later calls unanswered, and adds a function that answers each to the returned list. */
+  pause(): (() => void)[];
   close(): void;
 }
 
 /** A service on a free port of 127.0.0.1 that answers each call with its name. */
 export async function startGreeter(name: string): Promise<Greeter> {
   const server = new Server();
+  let paused: (() => void)[] | undefined;
   server.addService(GREETER, {
-    greet: (_call: unknown, done: (error: null, text: string) => void) => done(null, name),
+    greet: (_call: unknown, done: (error: null, text: string) => void) => {
+      if (paused === undefined) done(null, name);
+      else paused.push(() => done(null, name));
+    },
   });
   const port = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
       error === null ? resolve(bound) : reject(error),
     );
   });
-  return { port, close: () => server.forceShutdown() };
+  const pause = () => {
+    paused = [];
+    return paused;
+  };
+  return { port, pause, close: () => server.forceShutdown() };
 }
 
 export interface Caller {

@@ -60,6 +60,21 @@ describe('a client of @grpc/grpc-js-xds', () => {
     await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
   });
 
+  it('can have more than 1,024 concurrent calls', async () => {
+    await caller.greet();
+    const paused = Object.values(greeters).map((greeter) => greeter.pause());
+    const calls: Promise<unknown>[] = [];
+    const errors: Error[] = [];
+    // In batches, because the client counts a call only once it has started.
+    while (calls.length < 1200) {
+      for (let i = 0; i < 150; i++) calls.push(caller.greet().catch((error: Error) => errors.push(error)));
+      await eventually('the calls to arrive', () => paused.flat().length + errors.length === calls.length);
+    }
+    for (const answer of paused.flat()) answer();
+    await Promise.all(calls);
+    expect(errors).toEqual([]);
+  });
+
   it('says that a service has no instance', async () => {
     const lost = startCaller('gretter', { server: `127.0.0.1:${server.port}` });
     await expect(lost.greet()).rejects.toThrow(/UNAVAILABLE/);

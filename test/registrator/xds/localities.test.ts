@@ -37,6 +37,14 @@ describe('the instances of a service for gRPC', () => {
     expect(arranged([instance('1'), instance('2', { ip: '10.0.0.1' })])).toEqual(['0 - 1: 10.0.0.1:80']);
   });
 
+  it.each([
+    ['::1', '0:0:0:0:0:0:0:1'],
+    ['fd00::a', 'FD00:0::000A'],
+    ['10.0.0.1', '::ffff:a00:1'],
+  ])('treat %s and %s as one address', (ip, other) => {
+    expect(arranged([instance('1', { ip }), instance('2', { ip: other })])).toEqual([`0 - 1: ${ip}:80`]);
+  });
+
   it('keep to what clients accept, whatever their weights, zones and priorities', () => {
     const fields = fc.record({
       weight: fc.oneof(fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
 import { GrpcStatus } from '../../../core/errors.ts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Cluster, Listener } from '../../../registrator/xds/messages.ts';
@@ -43,7 +45,7 @@ describe('the xDS server', () => {
     client.send({
       type_url: ENDPOINTS,
       resource_names,
-      node: { id: 'n', locality: { region: '', zone: 'us', sub_zone: '' } },
+      node: { id: 'n', locality: { region: '', zone: 'us', sub_zone: '' }, user_agent_name: 'gRPC Java' },
     });
   /** Resolves when the server has handled everything that was sent before. */
   const handled = async (): Promise<void> => {
@@ -129,6 +131,31 @@ describe('the xDS server', () => {
     expect(client.answers).toHaveLength(2);
   });
 
+  it('keeps the stream of a gRPC client whose first request of a type has no names', async () => {
+    client.send({ type_url: typeUrl(Listener) });
+    subscribe('api');
+    expect(endpointsIn(await client.answer(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
+    client.send({ type_url: typeUrl(Listener), resource_names: ['web'] });
+    expect(resourcesOf(Listener, await client.answer(2))).toMatchObject([{ name: 'web' }]);
+  });
+
+  it('accepts more than 1,000 connections, because grpc-go opens one for each service', async () => {
+    const sockets: Socket[] = [];
+    try {
+      while (sockets.length < 1001) {
+        const socket = connect(server.port, '127.0.0.1').on('error', () => {});
+        sockets.push(socket);
+        await once(socket, 'connect');
+      }
+      client.close();
+      client = new AdsClient(server.port);
+      subscribe('api');
+      expect(endpointsIn(await client.answer(1))).toHaveProperty('api');
+    } finally {
+      for (const socket of sockets) socket.destroy();
+    }
+  });
+
   it('refuses too many names, and requests for everything', async () => {
     subscribe(...Array.from({ length: NAMES_MAX }, (_, i) => `s${i}`));
     await client.answer(1);
@@ -140,7 +167,7 @@ describe('the xDS server', () => {
     });
     expect(usage.clients).toBe(0);
     const envoy = new AdsClient(server.port);
-    envoy.send({ type_url: typeUrl(Cluster) });
+    envoy.send({ type_url: typeUrl(Cluster), node: { id: 'e', locality: undefined, user_agent_name: 'envoy' } });
     expect(await eventually('the end', () => envoy.end)).toMatchObject({ code: GrpcStatus.UNIMPLEMENTED });
     envoy.close();
   });
