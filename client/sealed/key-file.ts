@@ -1,4 +1,4 @@
-/** Reads and writes key files, which only their owner may read. */
+/** Reads and writes key files, and rejects those that other users can access. */
 import type { Stats } from 'node:fs';
 import { open, readFile, realpath, rename, rm, stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -6,8 +6,12 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { SecretKeys } from './secret-keys.ts';
 
-/** Permissions of everybody but the owner. */
-const OTHERS = 0o077;
+const GROUP_READ = 0o040;
+const OTHERS_READ = 0o004;
+/** All permissions of the group and of other users. */
+const NOT_OWNER = 0o077;
+/** The kubelet writes the files of a Secret into a directory like `..2026_01_31_12_00_00.123456789`. */
+const KUBERNETES_VOLUME = /\/\.\.\d{4}(?:_\d\d){5}\.\d+\//;
 /** Secrets are mounted as links that are replaced, which only polling notices everywhere. */
 export const KEY_FILE_POLL_MS = 1_000;
 
@@ -16,17 +20,34 @@ const KEY_LINE = /^(?:[A-Za-z0-9-]{1,32} [\w-]{43}|cipher .+)$/m;
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
-  EACCES: 'permission denied; make the user of this program its owner',
+  EACCES: 'permission denied; make this user its owner, or set fsGroup in Kubernetes',
   EISDIR: 'it is a folder',
 };
+
+/**
+ * Platforms hand a file of root to a service through the group bits: Kubernetes with `fsGroup`, and systemd's
+ * `LoadCredential=` with an ACL, whose mask appears there. A Secret volume has mode 0644 by default, but only its pod can
+ * reach it.
+ */
+async function isExposed(file: string, stats: Stats): Promise<boolean> {
+  const granted = stats.mode & NOT_OWNER;
+  if (process.platform === 'win32' || !stats.isFile() || granted === 0) return false;
+  if (stats.uid !== 0 || (granted & ~(GROUP_READ | OTHERS_READ)) !== 0) return true;
+  return (granted & OTHERS_READ) !== 0 && !KUBERNETES_VOLUME.test(await realpath(file));
+}
+
+function describeExposure({ mode, uid }: Stats): string {
+  const problem = `other users can access it (mode ${(mode & 0o777).toString(8).padStart(4, '0')}); use chmod 600`;
+  if (uid !== 0) return problem;
+  return `${problem}, chmod 640 to let its group read it, or "defaultMode: 0440" with fsGroup in Kubernetes`;
+}
 
 async function readText(file: string): Promise<string> {
   let reason: string;
   try {
     const stats = await stat(file);
-    const isShared = process.platform !== 'win32' && stats.isFile() && (stats.mode & OTHERS) !== 0;
     if (stats.isCharacterDevice()) reason = 'it is a device';
-    else if (isShared) reason = 'others have access to it; use chmod 600, or "defaultMode: 0400" in Kubernetes';
+    else if (await isExposed(file, stats)) reason = describeExposure(stats);
     else return decodeText(await readFile(file));
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;
@@ -38,7 +59,7 @@ async function readText(file: string): Promise<string> {
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
-/** Rejects if others may read the file. */
+/** Rejects if the file is exposed to other users. */
 export async function readSecretKeys(file: string): Promise<SecretKeys> {
   return SecretKeys.parse(await readText(file), file);
 }
@@ -66,8 +87,11 @@ async function replace(path: string, text: string, present: Stats | undefined): 
   try {
     try {
       await handle.writeFile(text);
-      // The service that owns the file must still be able to read it after root has added a key.
-      if (present !== undefined && process.geteuid?.() === 0) await handle.chown(present.uid, present.gid);
+      // The service must still be able to read the file, as its owner or through its group, after root has added a key.
+      if (present !== undefined && process.geteuid?.() === 0) {
+        await handle.chown(present.uid, present.gid);
+        await handle.chmod(0o600 | (present.mode & GROUP_READ));
+      }
       await handle.sync();
     } finally {
       await handle.close();

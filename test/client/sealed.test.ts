@@ -1,6 +1,6 @@
-import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -128,6 +128,53 @@ describe('a key file', () => {
     await symlink(path, `${path}.link`);
     await addSecretKey(`${path}.link`, 'k2');
     expect((await readSecretKeys(path)).names).toEqual(['k2', 'k1']);
+  });
+
+  describe.runIf(process.geteuid?.() === 0)('with other owners and modes', () => {
+    async function create(path: string, uid: number, mode: number): Promise<string> {
+      await addSecretKey(path, 'k1');
+      await chown(path, uid, 10001);
+      await chmod(path, mode);
+      return path;
+    }
+
+    /** The layout of a Secret volume. */
+    async function mount(mode: number): Promise<string> {
+      const path = await newPath();
+      const version = '..2026_01_31_12_00_00.123456789';
+      await mkdir(join(dirname(path), version));
+      await create(join(dirname(path), version, 'team.key'), 0, mode);
+      await symlink(version, join(dirname(path), '..data'));
+      await symlink('..data/team.key', path);
+      return path;
+    }
+
+    it.each(['400', '440', '640', '444', '644'])('is accepted in a Kubernetes Secret with mode %s', async (mode) => {
+      expect((await readSecretKeys(await mount(Number.parseInt(mode, 8)))).names).toEqual(['k1']);
+    });
+
+    it('is accepted as a systemd credential', async () => {
+      expect((await readSecretKeys(await create(await newPath(), 0, 0o440))).names).toEqual(['k1']);
+    });
+
+    it.each([
+      [0, '0644', 'fsGroup'],
+      [0, '0660', 'chmod 640'],
+      [10001, '0640', 'chmod 600'],
+    ])('is rejected with owner %i and mode %s', async (uid, mode, advice) => {
+      const path = await create(await newPath(), uid, Number.parseInt(mode, 8));
+      await expect(readSecretKeys(path)).rejects.toThrow(new RegExp(`mode ${mode}.*${advice}`));
+    });
+
+    it('is rejected in a Kubernetes Secret if others can write it', async () => {
+      await expect(readSecretKeys(await mount(0o666))).rejects.toThrow('mode 0666');
+    });
+
+    it('stays readable for its group when root adds a key', async () => {
+      const path = await create(await newPath(), 0, 0o640);
+      await addSecretKey(path, 'k2');
+      expect(await stat(path)).toMatchObject({ uid: 0, gid: 10001, mode: 0o100640 });
+    });
   });
 
   it('is refused with the reason if it is missing or a folder', async () => {

@@ -44,6 +44,17 @@ describe('openDataDir', () => {
     expect(warnings).toHaveLength(1);
   });
 
+  it('does not warn of the group access that Kubernetes grants with fsGroup', async () => {
+    fs.mkdirSync(path, { recursive: true });
+    fs.chownSync(path, process.geteuid!(), process.getegid!());
+    const warnings: string[] = [];
+    for (const mode of [0o2770, 0o2775, 0o770]) {
+      fs.chmodSync(path, mode);
+      (await openDataDir(path, { warn: (message) => warnings.push(message) })).close();
+    }
+    expect(warnings).toEqual([expect.stringContaining('mode 775'), expect.stringContaining('mode 770')]);
+  });
+
   it('finishes an interrupted first start', async () => {
     fs.mkdirSync(join(path, 'member', 'wal'), { recursive: true });
     fs.writeFileSync(join(path, 'roster.json.tmp'), '{"for');

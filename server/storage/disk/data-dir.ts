@@ -162,7 +162,9 @@ function checkMode(root: string, warn: (message: string) => void): void {
   const stat = fs.statSync(root);
   if (!stat.isDirectory()) throw refusal(`${root} is not a directory`);
   const mode = stat.mode & 0o777;
-  if ((mode & 0o077) === 0) return;
+  // With fsGroup, Kubernetes sets the setgid bit and gives the pod's group access again at every mount.
+  const isPodGroup = (stat.mode & 0o2000) !== 0 && process.getgroups?.().includes(stat.gid) === true;
+  if ((mode & (isPodGroup ? 0o007 : 0o077)) === 0) return;
   warn(`others may read the data directory ${root} (mode ${mode.toString(8)}); run chmod 700 ${root}`);
 }
 
