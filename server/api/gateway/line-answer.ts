@@ -5,8 +5,10 @@
  */
 import type { RosterError } from '../../../core/errors.ts';
 import { toJson } from '../../../core/wire/json.ts';
+import { WatchResponse } from '../../../core/wire/messages.ts';
 import type { Hold, RequestGate } from '../../../grpc/call/request-gate.ts';
 import type { Responder, StreamMethod } from '../../../grpc/call/service.ts';
+import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
 import { httpStatusOf, streamErrorBody } from './grpc-status.ts';
 
@@ -15,6 +17,8 @@ export const JSON_HEADERS: Readonly<Record<string, string>> = {
   'Content-Type': 'application/json',
   'Grpc-Metadata-Content-Type': 'application/grpc',
 };
+
+const encodedEvents = new PerDelivery<Buffer>();
 
 export class LineAnswer implements Responder<object> {
   onDrain: (() => void) | undefined;
@@ -36,7 +40,7 @@ export class LineAnswer implements Responder<object> {
 
   send(response: object): boolean {
     if (this.#over) return true;
-    const room = this.#open().write(`{"result":${toJson(this.#method.response, response)}}\n`);
+    const room = this.#open().write(this.#encode(response));
     if (!room) this.#unread.set(true);
     return room;
   }
@@ -68,6 +72,15 @@ export class LineAnswer implements Responder<object> {
     if (this.#over) return;
     this.onCancel();
     this.end(error);
+  }
+
+  #encode(response: object): Buffer {
+    const type = this.#method.response;
+    const encode = () => Buffer.from(`{"result":${toJson(type, response)}}\n`);
+    if (type.name !== WatchResponse.name) return encode();
+    const { events, header, watch_id, fragment } = response as WatchResponse;
+    if (events.length === 0) return encode();
+    return encodedEvents.get(events, `${header!.revision} ${watch_id} ${fragment}`, encode);
   }
 
   #open(): TextBody {

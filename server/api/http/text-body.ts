@@ -48,9 +48,9 @@ export class TextBody {
   }
 
   /** Accepts the text in any case. Returns false if the buffer is then full: wait for {@link onDrain}. */
-  write(text: string): boolean {
-    if (this.#over || text === '') return true;
-    this.#controller.enqueue(Buffer.from(text, 'utf8'));
+  write(text: string | Uint8Array): boolean {
+    if (this.#over || text.length === 0) return true;
+    this.#controller.enqueue(typeof text === 'string' ? Buffer.from(text, 'utf8') : text);
     this.#full = (this.#controller.desiredSize ?? 0) <= 0;
     return !this.#full;
   }

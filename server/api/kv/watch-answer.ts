@@ -7,6 +7,7 @@ import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../
 import { assert } from '../../../core/util/assert.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../../grpc/call/service.ts';
+import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
 import type { AuthorField } from './author-json.ts';
 import { errorAnswer, refusalOf } from './errors.ts';
@@ -39,6 +40,8 @@ export interface WatchAnswerOptions {
   readonly settle: { resolve: (response: Response) => void; reject: (error: RosterError) => void };
   readonly onOver: () => void;
 }
+
+const encodedEvents = new PerDelivery<Buffer[]>();
 
 export class WatchAnswer implements Responder<m.WatchResponse> {
   onDrain: (() => void) | undefined;
@@ -79,7 +82,7 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
     else if (canceled && compact_revision > 0) this.#compacted(compact_revision);
     else if (canceled) this.#fail(refusalOf(cancel_reason));
     else if (events.length === 0) this.#say({ type: 'progress', revision: header!.revision }, header!.revision);
-    else for (const message of revisionMessages(events, this.#options.authors)) this.#say(message, message.revision);
+    else for (const line of this.#encode(events)) this.#write(line);
     return this.#over || this.#body?.full !== true;
   }
 
@@ -111,11 +114,23 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
     this.#ticker.unref();
   }
 
+  #encode(events: readonly m.Event[]): Buffer[] {
+    const { authors, format, contentType } = this.#options;
+    const hasAuthors = 'author' in authors(events[0]!.kv!.mod_revision);
+    return encodedEvents.get(events, `${contentType} ${hasAuthors}`, () =>
+      Array.from(revisionMessages(events, authors), (message) => Buffer.from(format(message, message.revision))),
+    );
+  }
+
   #say(message: WatchMessage, seen: number | undefined): void {
+    this.#write(this.#options.format(message, seen));
+  }
+
+  #write(text: string | Buffer): void {
     const body = this.#body;
     assert(body !== undefined, 'a message was sent before the watch was created');
     this.#spoken = true;
-    if (body.write(this.#options.format(message, seen)) || this.#stall !== undefined) return;
+    if (body.write(text) || this.#stall !== undefined) return;
     const { stallMs } = this.#options.times;
     this.#stall = setTimeout(() => this.#stalled(), stallMs);
     this.#stall.unref();

@@ -60,7 +60,10 @@ export class KeysHandler {
     const form = await this.#form(c, query);
     const request = readKeyRequest(method, path.slice(KEYS_PREFIX.length), form, Date.now());
     if (request instanceof V2Error) return this.#error(request);
-    return this.#serve(c, request);
+    const response = await this.#serve(c, request);
+    // Hono drops the body of a HEAD response without cancelling it, which would hold its read budget share.
+    if (method === 'HEAD') await response.body?.cancel();
+    return response;
   }
 
   async #serve(c: Context, request: KeyRequest): Promise<Response> {

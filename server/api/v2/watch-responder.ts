@@ -4,6 +4,7 @@
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { Responder } from '../../../grpc/call/service.ts';
+import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
 import { V2Error, V2ErrorCode } from './errors.ts';
 import { answerText, type Clock } from './json.ts';
@@ -17,6 +18,8 @@ export interface WatchResponse {
   /** Called once. */
   resolve(response: Response): void;
 }
+
+const encodedEvents = new PerDelivery<Buffer[]>();
 
 export class V2WatchResponder implements Responder<V2WatchAnswer> {
   onDrain: (() => void) | undefined;
@@ -72,15 +75,18 @@ export class V2WatchResponder implements Responder<V2WatchAnswer> {
   }
 
   #events(body: TextBody, events: Extract<V2WatchAnswer, { events: unknown }>['events']): boolean {
-    const clock = this.#to.clock();
+    const sent = this.#stream ? events : events.slice(0, 1);
+    const lines = encodedEvents.get(sent, '', () => {
+      const clock = this.#to.clock();
+      return sent.map((event) => Buffer.from(answerText(event, clock)));
+    });
+    for (const line of lines) body.write(line);
     if (!this.#stream) {
-      body.write(answerText(events[0]!, clock));
       this.#finish();
       body.end();
       this.onCancel();
       return true;
     }
-    for (const event of events) body.write(answerText(event, clock));
     return !body.full;
   }
 

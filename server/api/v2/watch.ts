@@ -10,6 +10,7 @@ import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { type Event, WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../grpc/call/service.ts';
+import { PerDelivery } from '../http/per-delivery.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { KeyWatch } from './key-request.ts';
 
@@ -18,6 +19,8 @@ export type V2WatchAnswer =
   | { readonly began: number }
   | { readonly cleared: { readonly oldest: number; readonly asked: number; readonly index: number } }
   | { readonly events: readonly V2Answer[] };
+
+const convertedEvents = new PerDelivery<V2Answer[]>();
 
 export class V2WatchCall implements StreamHandler<KeyWatch> {
   readonly #context: RpcContext;
@@ -78,7 +81,9 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
       this.#end();
       return true;
     }
-    const events = this.#eventsOf(response.events);
+    if (response.events.length === 0) return true;
+    const { path, recursive } = this.#watch!;
+    const events = convertedEvents.get(response.events, `${recursive} ${path}`, () => this.#eventsOf(response.events));
     return events.length === 0 || this.#responder.send({ events });
   }
 
