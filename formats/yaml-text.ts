@@ -1,15 +1,18 @@
-/** Writes texts as YAML that a parser of any version reads as the same texts. */
-import { createRequire } from 'node:module';
+/** Writes strings so that parsers of YAML 1.1 and 1.2 read them as the same strings. */
 
-/** Loaded on demand, because most starts write no YAML. */
-const load = () => createRequire(import.meta.url)('yaml') as typeof import('yaml');
+/** Valid in JSON strings, but line breaks or non-printable characters in YAML. */
+const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
+const WORD = /^[A-Za-z_][\w-]*$/;
+/** Words that some parser reads as a boolean, null or a number. */
+const RESERVED = /^(?:y|n|yes|no|on|off|true|false|null|e-?\d+|_[\d_]*(?:e-?\d+)?)$/i;
 
-/** All values are quoted: versions differ in what is a boolean or a number. */
-export function yamlText(data: unknown): string {
-  return load().stringify(data, {
-    version: '1.1',
-    defaultKeyType: 'PLAIN',
-    defaultStringType: 'QUOTE_DOUBLE',
-    lineWidth: 0,
-  });
+/** Returns the content of a double-quoted scalar, without the quotes. */
+export function escapeYaml(text: string): string {
+  return JSON.stringify(text)
+    .slice(1, -1)
+    .replace(UNPRINTABLE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+export function yamlKey(name: string): string {
+  return WORD.test(name) && !RESERVED.test(name) ? name : `"${escapeYaml(name)}"`;
 }

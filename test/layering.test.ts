@@ -154,7 +154,7 @@ const allowed: Record<string, readonly string[]> = {
     'server/config',
     'core',
   ],
-  'server/api/config': ['formats', 'grpc/call', 'server/api/kv', 'server/api/rpc', 'core'],
+  'server/api/config': ['formats', 'grpc/call', 'server/api/http', 'server/api/kv', 'server/api/rpc', 'core'],
   'server/api/v2': [
     'formats/schema',
     'grpc/call',
@@ -413,7 +413,7 @@ describe('layering', () => {
     const readers = files.filter((path) =>
       /(?:from |\()'(?:yaml|smol-toml)'/.test(readFileSync(join(root, path), 'utf8')),
     );
-    expect(readers).toEqual(['formats/toml.ts', 'formats/yaml-text.ts', 'formats/yaml.ts']);
+    expect(readers).toEqual(['formats/toml.ts', 'formats/yaml.ts']);
   });
 
   it('core knows no clock, no chance, no process, no package', () => {

@@ -1,63 +1,72 @@
 /** What is sent for a configuration: its sources, one document, or the value of one name. */
-import { createHash } from 'node:crypto';
-import { yamlText } from '../../../formats/yaml-text.ts';
+import { createHash, type Hash } from 'node:crypto';
 import { HttpError } from '../kv/errors.ts';
 import type { Address, DocumentFormat } from './address.ts';
-import { resolved } from './placeholders.ts';
-import { merged, type Properties, propertiesOf, treeOf } from './properties.ts';
-import type { Source, Sources } from './sources.ts';
+import { type Pieces, writeJson, writeProperties, writePropertySources, writeYaml } from './documents.ts';
+import { resolvePlaceholders } from './placeholders.ts';
+import { buildTree, mergeSources, type Properties, readProperties } from './properties.ts';
+import { type Source, type Sources, tooLarge } from './sources.ts';
+import type { Work } from './work-queue.ts';
 
 export interface Answer {
   readonly type: string;
   /** Changes with the values, but not with other keys of the store. */
   readonly etag: string;
-  readonly body: string | Uint8Array;
+  readonly body: Uint8Array;
+  readonly revision: number;
 }
 
 export interface AnswerOptions {
-  readonly accept: string;
+  readonly acceptsEnvironment: boolean;
   readonly resolvesPlaceholders: boolean;
 }
 
 /** What Spring's clients accept; the values need no origin. */
-const ENVIRONMENT = 'application/vnd.spring-cloud.config-server.v2+json';
+export const ENVIRONMENT = 'application/vnd.spring-cloud.config-server.v2+json';
+/** Escapes and indentation multiply the size of the keys and values. */
+const BODY_BYTES_MAX = 64 * 2 ** 20;
+const CHUNK_CHARS = 64 * 1024;
 
-export function answerOf(address: Address, { sources, revision }: Sources, options: AnswerOptions): Answer {
+export function* renderAnswer(address: Address, read: Sources, options: AnswerOptions): Work<Answer> {
   const { form } = address;
-  if (form.kind === 'value') return valueAnswer(form.name, sources);
-  if (form.kind === 'environment') return environmentAnswer(address, sources, revision, options);
-  const properties = merged(sources.map(propertiesOf));
-  const body = WRITERS[form.format](options.resolvesPlaceholders ? resolved(properties) : properties);
+  const { sources, revision } = read;
+  if (form.kind === 'value') return valueAnswer(form.name, read);
+  if (form.kind === 'environment') return yield* renderEnvironment(address, read, options);
+  const { chunks, etag } = yield* encode(yield* prepareDocument(form.format, sources, options));
   const type = form.format === 'json' ? 'application/json' : 'text/plain; charset=utf-8';
-  return { type, etag: etagOf(body), body };
+  return { type, etag, body: Buffer.concat(chunks), revision };
 }
 
-const WRITERS: Readonly<Record<DocumentFormat, (properties: Properties) => string>> = {
-  json: (properties) => `${JSON.stringify(treeOf(properties))}\n`,
-  yaml: (properties) => yamlText(treeOf(properties)),
-  properties: (properties) =>
-    [...properties].map(([name, value]) => `${escaped(name, /[\\:=\s#!]/g)}: ${escapedValue(value)}\n`).join(''),
-};
+function* prepareDocument(format: DocumentFormat, sources: readonly Source[], options: AnswerOptions): Work<Pieces> {
+  const merged = yield* mergeSources(sources);
+  const properties = options.resolvesPlaceholders ? yield* resolvePlaceholders(merged) : merged;
+  if (format === 'properties') return writeProperties(properties);
+  const tree = yield* buildTree(properties);
+  return format === 'yaml' ? writeYaml(tree) : endLine(writeJson(tree));
+}
 
-function environmentAnswer(
+function* endLine(pieces: Pieces): Pieces {
+  yield* pieces;
+  yield '\n';
+}
+
+function* renderEnvironment(
   { app, profiles, label }: Address,
-  sources: readonly Source[],
-  revision: number,
-  { accept }: AnswerOptions,
-): Answer {
-  const propertySources = sources.map((source) => ({
-    name: source.prefix,
-    source: Object.fromEntries(propertiesOf(source)),
-  }));
-  // Spring's server puts all profiles into one text.
-  const known = { name: app, profiles: [profiles.join(',')], label: label ?? null };
-  const body = `${JSON.stringify({ ...known, version: `${revision}`, state: null, propertySources })}\n`;
-  const type = accept.includes(ENVIRONMENT) ? ENVIRONMENT : 'application/json';
-  // The version is that of the store, which other keys change as well.
-  return { type, etag: `W/${etagOf(JSON.stringify(propertySources))}`, body };
+  { sources, revision }: Sources,
+  { acceptsEnvironment }: AnswerOptions,
+): Work<Answer> {
+  const named = new Map<string, Properties>();
+  for (const source of sources) named.set(source.prefix, yield* readProperties(source));
+  // The ETag leaves out the version, which other keys of the store change as well.
+  const { chunks, etag } = yield* encode(writePropertySources(named));
+  // Spring's server joins all profiles into one string.
+  const head = { name: app, profiles: [profiles.join(',')], label: label ?? null, version: `${revision}`, state: null };
+  const start = `${JSON.stringify(head).slice(0, -1)},"propertySources":`;
+  const body = Buffer.concat([Buffer.from(start), ...chunks, Buffer.from('}\n')]);
+  return { type: acceptsEnvironment ? ENVIRONMENT : 'application/json', etag: `W/${etag}`, body, revision };
 }
 
-function valueAnswer(name: string, sources: readonly Source[]): Answer {
+function valueAnswer(name: string, { sources, revision }: Sources): Answer {
   const source = sources.find(({ values }) => values.has(name));
   if (source === undefined) {
     throw new HttpError(`no value with the name ${name}`, {
@@ -67,15 +76,30 @@ function valueAnswer(name: string, sources: readonly Source[]): Answer {
     });
   }
   const body = source.values.get(name)!;
-  return { type: 'application/octet-stream', etag: etagOf(body), body };
+  return { type: 'application/octet-stream', etag: formatEtag(createHash('sha256').update(body)), body, revision };
 }
 
-const etagOf = (body: string | Uint8Array): string =>
-  `"${createHash('sha256').update(body).digest('base64url').slice(0, 22)}"`;
+function* encode(pieces: Iterable<string>): Work<{ chunks: Buffer[]; etag: string }> {
+  const hash = createHash('sha256');
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  let text = '';
+  const flush = () => {
+    const chunk = Buffer.from(text);
+    text = '';
+    bytes += chunk.length;
+    if (bytes > BODY_BYTES_MAX) throw tooLarge(`the response exceeds ${BODY_BYTES_MAX / 2 ** 20} MiB`);
+    hash.update(chunk);
+    chunks.push(chunk);
+  };
+  for (const piece of pieces) {
+    text += piece;
+    if (text.length < CHUNK_CHARS) continue;
+    flush();
+    yield;
+  }
+  flush();
+  return { chunks, etag: formatEtag(hash) };
+}
 
-const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t', '\f': '\\f' };
-const escaped = (text: string, characters: RegExp): string =>
-  text.replace(characters, (character) => ESCAPES[character] ?? `\\${character}`);
-
-/** A space at the beginning would be part of the separator. */
-const escapedValue = (text: string): string => escaped(text, /[\\\n\r\f]/g).replace(/^[ \t]/, '\\$&');
+const formatEtag = (hash: Hash): string => `"${hash.digest('base64url').slice(0, 22)}"`;

@@ -1,19 +1,23 @@
 /**
  * Configurations over plain HTTP, for programs without a client library: `/config/APP-PROFILE.json`, and the routes of
- * Spring Cloud Config's server. The store is accessed only through the RPCs, so all of their checks apply.
+ * Spring Cloud Config's server. Every request passes the checks of the RPCs before it shares a result with others.
  */
 import { type Context, Hono } from 'hono';
-import { RosterError } from '../../../core/errors.ts';
+import { RosterError, rosterError } from '../../../core/errors.ts';
 import { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
 import type { Method } from '../../../grpc/call/service.ts';
+import { heldBody } from '../http/held-body.ts';
 import { Callers } from '../kv/callers.ts';
 import { badRequest, errorResponse, HttpError } from '../kv/errors.ts';
 import { credentialsOf, type KvCall } from '../kv/kv-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { parseAddress } from './address.ts';
-import { type Answer, answerOf } from './answer.ts';
-import { changed } from './change.ts';
-import { prefixesOf, readSources } from './sources.ts';
+import { ENVIRONMENT } from './answer.ts';
+import { authorize } from './permission.ts';
+import type { Queues, Rendering } from './rendering.ts';
+import { Snapshots } from './snapshots.ts';
+import { prefixesOf } from './sources.ts';
+import { WorkQueue } from './work-queue.ts';
 
 export interface ConfigAppOptions {
   readonly context: RpcContext;
@@ -22,19 +26,28 @@ export interface ConfigAppOptions {
 }
 
 const WAIT_SECONDS_MAX = 300;
-/** Changes that follow each other within this time are answered together. */
-const SETTLE_MS = 100;
+/** Larger bodies are streamed from the shared buffer, and hold it until the client has read them. */
+const DIRECT_BODY_BYTES_MAX = 64 * 1024;
+
+interface Route {
+  readonly context: RpcContext;
+  readonly own: OwnRpcs;
+  readonly queues: Queues;
+  readonly snapshots: Snapshots;
+}
 
 export function configApp({ context, methods }: ConfigAppOptions): Hono {
   const own = new OwnRpcs(methods);
   const callers = new Callers(own, () => context.machine.auth.enabled);
+  const queues = { small: new WorkQueue(context), large: new WorkQueue(context) };
+  const route = { context, own, queues, snapshots: new Snapshots(context, queues) };
   const app = new Hono();
   app.all('/config/*', async (c) => {
     try {
       const request = requestOf(c);
       const token = c.req.header('x-config-token');
       const credentials = token === undefined ? credentialsOf(c) : ({ kind: 'token', token } as const);
-      return await callers.run(c, (call) => serve(own, call, request, context.stopping), credentials);
+      return await callers.run(c, (call) => serve(route, call, request), credentials);
     } catch (error) {
       if (error instanceof RosterError) return errorResponse(error, context.machine.store.compactRevision);
       throw error;
@@ -62,33 +75,64 @@ function requestOf(c: Context) {
   }
   return {
     address,
-    waitMs: Number(wait ?? 0) * 1000,
+    prefixes: prefixesOf(address),
+    untilMs: performance.now() + Number(wait ?? 0) * 1000,
+    isHead: c.req.method === 'HEAD',
+    signal: c.req.raw.signal,
     noneMatch: c.req.header('if-none-match') ?? '',
     options: {
-      accept: c.req.header('accept') ?? '',
+      acceptsEnvironment: address.form.kind === 'environment' && (c.req.header('accept') ?? '').includes(ENVIRONMENT),
       resolvesPlaceholders: c.req.query('resolvePlaceholders') !== 'false',
     },
   };
 }
 
-async function serve(
-  own: OwnRpcs,
-  call: KvCall,
-  { address, waitMs, noneMatch, options }: ConfigRequest,
-  stopping: AbortSignal | undefined,
-): Promise<Response> {
-  const prefixes = prefixesOf(address);
-  const until = Date.now() + waitMs;
+async function serve(route: Route, call: KvCall, request: ConfigRequest): Promise<Response> {
+  const { address, options, prefixes, noneMatch, untilMs, signal } = request;
+  await authorize(route.own, call, prefixes, false);
+  const query = { user: call.admission?.user, address, options };
+  const isOver = () => signal.aborted || route.context.stopping?.aborted === true;
   for (;;) {
-    const sources = await readSources(own, call, prefixes);
-    const { revision } = sources;
-    const answer = answerOf(address, sources, options);
-    if (!isKnown(answer.etag, noneMatch)) return responseOf(answer, revision);
-    const leftMs = until - Date.now();
-    const request = { call, prefixes, revision, waitMs: leftMs, stopping };
-    if (leftMs <= 0 || !(await changed(own, request)))
-      return new Response(null, { status: 304, headers: headersOf(answer, revision) });
-    await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
+    if (signal.aborted) throw rosterError('Canceled');
+    const response = await route.snapshots.join(query, async (snapshot) => {
+      const known = snapshot.etag;
+      const result =
+        known !== undefined && isKnown(known, noneMatch)
+          ? { etag: known }
+          : await sendIfModified(route, call, request, snapshot.render());
+      if (!('etag' in result)) return result;
+      const watch = snapshot.watch!;
+      const leftMs = untilMs - performance.now();
+      if (leftMs > 0 && !isOver() && (await watch.wait(leftMs, signal)) && !isOver()) return undefined;
+      return new Response(null, { status: 304, headers: headersOf(result.etag, watch.revision) });
+    });
+    if (response !== undefined) return response;
+  }
+}
+
+/** A function of its own, so that a request that goes on to wait keeps no reference to the body. */
+async function sendIfModified(
+  { own, queues }: Route,
+  call: KvCall,
+  { prefixes, noneMatch, isHead, signal }: ConfigRequest,
+  rendering: Rendering,
+): Promise<Response | { etag: string }> {
+  const release = rendering.hold(signal);
+  let isStreamed = false;
+  try {
+    // Errors can name keys, so they also wait for the check below.
+    await Promise.allSettled([rendering.answer]);
+    // The caller may have lost its permission while it waited. The queue also spreads the responses over time.
+    await queues.small.call(() => authorize(own, call, prefixes, true), call);
+    const { type, etag, body, revision } = await rendering.answer;
+    if (signal.aborted) throw rosterError('Canceled');
+    if (isKnown(etag, noneMatch)) return { etag };
+    const headers = { ...headersOf(etag, revision), 'Content-Type': type, 'Content-Length': `${body.length}` };
+    if (isHead) return new Response(null, { headers });
+    isStreamed = body.length > DIRECT_BODY_BYTES_MAX;
+    return new Response(isStreamed ? heldBody(body, release) : (body as Uint8Array<ArrayBuffer>), { headers });
+  } finally {
+    if (!isStreamed) release();
   }
 }
 
@@ -98,12 +142,7 @@ function isKnown(etag: string, noneMatch: string): boolean {
   return noneMatch.split(',').some((tag) => plain(tag) === plain(etag));
 }
 
-function responseOf(answer: Answer, revision: number): Response {
-  const headers = { ...headersOf(answer, revision), 'Content-Type': answer.type };
-  return new Response(answer.body as string | Uint8Array<ArrayBuffer>, { headers });
-}
-
-function headersOf({ etag }: Answer, revision: number): Record<string, string> {
+function headersOf(etag: string, revision: number): Record<string, string> {
   return {
     ETag: etag,
     'X-Roster-Revision': `${revision}`,

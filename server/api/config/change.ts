@@ -1,58 +1,78 @@
-/** Waits for a change of a configuration, for clients that ask again and again. */
-import { rpcs } from '../../../core/rpc/table.ts';
+/** One watch on the keys of a configuration, for all requests that depend on them. It reveals no keys or values. */
+import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { defaults } from '../../../core/wire/binary.ts';
-import * as m from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
-import type { StreamHandler } from '../../../grpc/call/service.ts';
-import type { KvCall } from '../kv/kv-call.ts';
+import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
+import type { RpcContext } from '../rpc/context.ts';
 import { rangeOf } from './sources.ts';
 
-export interface ChangeRequest {
-  readonly call: KvCall;
-  readonly prefixes: readonly string[];
-  /** The revision at which the keys were read. */
-  readonly revision: number;
-  readonly waitMs: number;
-  /** Aborted when the member stops. */
-  readonly stopping: AbortSignal | undefined;
-}
+/** Changes that follow each other within this time are answered together. */
+const SETTLE_MS = 100;
 
-/**
- * Resolves when a key has changed since `revision`, when that can no longer be told, or after `waitMs`. True: it is worth
- * reading the keys again.
- */
-export function changed(own: OwnRpcs, request: ChangeRequest): Promise<boolean> {
-  const { call, prefixes, revision, waitMs, stopping } = request;
-  return new Promise((resolve) => {
-    let handler: StreamHandler<m.WatchRequest> | undefined;
-    let over = false;
-    const finish = (worthReading: boolean) => {
-      if (over) return;
-      over = true;
-      clearTimeout(timer);
-      stopping?.removeEventListener('abort', onStop);
-      handler?.cancel();
-      resolve(worthReading);
-    };
-    const onStop = () => finish(false);
-    const timer = setTimeout(() => finish(false), waitMs);
-    stopping?.addEventListener('abort', onStop);
-    call.onCancel(onStop);
-    handler = own.stream(rpcs.watch).open(call, {
-      onDrain: undefined,
-      send(response) {
-        const { canceled, events } = response as m.WatchResponse;
-        // A watch that is refused or compacted is answered by reading again, which has the reason.
-        if (canceled || events.length > 0) finish(true);
-        return true;
-      },
-      end: () => finish(true),
-    });
-    if (over) handler.cancel();
-    for (const prefix of over ? [] : prefixes) {
+export class ChangeWatch {
+  /** The keys are known to be unchanged up to this revision. */
+  revision: number;
+  readonly #stream: WatchStream;
+  readonly #waiters = new Set<() => void>();
+  #changed = false;
+  #settling: NodeJS.Timeout | undefined;
+
+  /** Starts after the current revision. */
+  constructor({ machine }: RpcContext, prefixes: readonly string[]) {
+    this.revision = machine.store.revision;
+    this.#stream = machine.hub.stream({ send: (response) => this.#receive(response) });
+    for (const prefix of prefixes) {
       const { key, range_end } = rangeOf(prefix);
-      const start_revision = revision + 1;
-      handler.message({ create_request: { ...defaults(m.WatchCreateRequest), key, range_end, start_revision } });
+      this.#stream.create({ ...defaults(WatchCreateRequest), key, range_end });
     }
-  });
+  }
+
+  /** Whether the keys are unchanged at `revision`, the current one. A watch that lags behind counts as changed. */
+  isUnchangedAt(revision: number): boolean {
+    if (!this.#changed) this.#stream.requestProgress();
+    if (this.revision < revision) this.#noteChange();
+    return !this.#changed;
+  }
+
+  /** Waits for a change, for `waitMs`, or for `signal`. Resolves with whether the keys may have changed. */
+  wait(waitMs: number, signal: AbortSignal): Promise<boolean> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        clearTimeout(timer);
+        signal.removeEventListener('abort', wake);
+        this.#waiters.delete(wake);
+        resolve(this.#changed);
+      };
+      const timer = setTimeout(wake, waitMs);
+      signal.addEventListener('abort', wake);
+      this.#waiters.add(wake);
+      if (this.#changed) this.#settle();
+    });
+  }
+
+  wakeAll(): void {
+    clearTimeout(this.#settling);
+    this.#settling = undefined;
+    for (const wake of this.#waiters) wake();
+  }
+
+  close(): void {
+    this.#stream.close();
+    this.wakeAll();
+  }
+
+  #receive({ canceled, events, header }: WatchResponse): boolean {
+    // A watch that was rejected or compacted cannot rule out a change.
+    if (canceled || events.length > 0) this.#noteChange();
+    else if (!this.#changed) this.revision = header!.revision;
+    return true;
+  }
+
+  #noteChange(): void {
+    this.#changed = true;
+    this.#settle();
+  }
+
+  #settle(): void {
+    if (this.#waiters.size > 0) this.#settling ??= setTimeout(() => this.wakeAll(), SETTLE_MS);
+  }
 }

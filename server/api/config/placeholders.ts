@@ -4,14 +4,23 @@
  */
 import { badRequest } from '../kv/errors.ts';
 import type { Properties } from './properties.ts';
+import type { Work } from './work-queue.ts';
 
 /** Limit on all resolved values together: a few short ones can stand for gigabytes. */
 const LENGTH_MAX = 8 * 2 ** 20;
 const DEPTH_MAX = 100;
+/** Limits on the work for one document. A single value can cause all of it, which cannot be interrupted. */
+export const PLACEHOLDERS_MAX = 200_000;
+const SCANNED_CHARS_MAX = 16 * 2 ** 20;
 
-export function resolved(properties: Properties): Properties {
+export function* resolvePlaceholders(properties: Properties): Work<Properties> {
   const resolver = new Resolver(properties);
-  return new Map([...properties].map(([name, value]) => [name, resolver.resolve(value, 0)]));
+  const resolved = new Map<string, string>();
+  for (const [name, value] of properties) {
+    resolved.set(name, resolver.resolve(value, 0));
+    yield;
+  }
+  return resolved;
 }
 
 class Resolver {
@@ -19,6 +28,8 @@ class Resolver {
   /** Undefined while a name is being resolved, which ends a circle. */
   readonly #known = new Map<string, string | undefined>();
   #length = 0;
+  #placeholders = 0;
+  #scanned = 0;
 
   constructor(properties: Properties) {
     this.#properties = properties;
@@ -30,12 +41,17 @@ class Resolver {
     while (at < text.length) {
       const start = text.indexOf('${', at);
       if (start < 0 || depth === DEPTH_MAX) break;
+      if (++this.#placeholders > PLACEHOLDERS_MAX)
+        throw overLimit(`the values exceed ${PLACEHOLDERS_MAX} placeholders`);
       if (text[start - 1] === '\\') {
         result += `${text.slice(at, start - 1)}\${`;
         at = start + 2;
         continue;
       }
       const end = endOf(text, start + 2);
+      // Nested placeholders are scanned once per level.
+      this.#scanned += (end < 0 ? text.length : end) - start;
+      if (this.#scanned > SCANNED_CHARS_MAX) throw overLimit('the placeholders are too long or too deeply nested');
       if (end < 0) break;
       result +=
         text.slice(at, start) + (this.#valueOf(text.slice(start + 2, end), depth) ?? text.slice(start, end + 1));
@@ -68,20 +84,19 @@ class Resolver {
 
   #check(more: number): void {
     if (this.#length + more <= LENGTH_MAX) return;
-    throw badRequest(
-      'TooLarge',
-      'the values are too long after their placeholders have been resolved',
-      'Add ?resolvePlaceholders=false.',
-    );
+    throw overLimit('the values are too long after their placeholders have been resolved');
   }
 }
+
+const overLimit = (text: string) => badRequest('TooLarge', text, 'Add ?resolvePlaceholders=false.');
 
 /** The end of a placeholder, which can have others in it; below 0 if it has none. */
 function endOf(text: string, from: number): number {
   let open = 1;
   for (let at = from; at < text.length; at++) {
-    if (text.startsWith('${', at)) open++;
-    else if (text[at] === '}' && --open === 0) return at;
+    const character = text[at];
+    if (character === '$' && text[at + 1] === '{') open++;
+    else if (character === '}' && --open === 0) return at;
   }
   return -1;
 }

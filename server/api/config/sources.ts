@@ -1,16 +1,19 @@
 /** Reads the keys that a configuration consists of, all at one revision. */
-import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import { rpcs } from '../../../core/rpc/table.ts';
-import { type ByteString, byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { txnReadBytes } from '../../../core/apply/read-cost.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
-import { type KeyValue, RangeRequest } from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import { RangeRequest, TxnRequest } from '../../../core/wire/messages.ts';
 import { HttpError } from '../kv/errors.ts';
-import type { KvCall } from '../kv/kv-call.ts';
+import type { RpcContext } from '../rpc/context.ts';
+import { PIECE } from '../rpc/paced-reading.ts';
 import type { Address } from './address.ts';
+import type { Work } from './work-queue.ts';
 
-/** Limit on the values of one answer, which is built in memory. */
-const BYTES_MAX = 8 * 2 ** 20;
+/** Limits on one configuration, which is built in memory. */
+const VALUE_BYTES_MAX = 8 * 2 ** 20;
+const NAME_BYTES_MAX = 8 * 2 ** 20;
+export const KEYS_MAX = 100_000;
 /** Applies to all applications. */
 const SHARED = 'application';
 
@@ -34,20 +37,41 @@ export function prefixesOf({ app, profiles, label }: Address): string[] {
   return [...new Set(suffixes)].flatMap((suffix) => apps.map((name) => `${name}${suffix}/`));
 }
 
-export async function readSources(own: OwnRpcs, call: KvCall, prefixes: readonly string[]): Promise<Sources> {
-  const ranges = prefixes.map((prefix) => ({ request_range: rangeOf(prefix) }));
-  const result = await own.ask(rpcs.txn, call, { success: ranges });
-  if (result instanceof RosterError) {
-    throw result.status === GrpcStatus.PERMISSION_DENIED ? await refusal(own, call, prefixes, result) : result;
+/** Estimates the memory of the keys without reading them. */
+export function estimateBytes({ machine }: RpcContext, prefixes: readonly string[]): number {
+  const success = prefixes.map((prefix) => ({ request_range: rangeOf(prefix) }));
+  return txnReadBytes(machine.store, { ...defaults(TxnRequest), success });
+}
+
+/** Reads at the revision that is current in the first step. Does not check permissions. */
+export function* readSources({ machine }: RpcContext, prefixes: readonly string[]): Work<Sources> {
+  const { revision } = machine.store;
+  const readers = prefixes.map((prefix) => orThrow(machine.rangeReader(rangeOf(prefix))));
+  const exceeds = (limit: string) => tooLarge(`the keys under ${prefixes.join(' and ')} exceed ${limit}`);
+  try {
+    if (readers.reduce((sum, { count }) => sum + count, 0) > KEYS_MAX) throw exceeds(`${KEYS_MAX} keys`);
+    const sources: Source[] = [];
+    let [nameBytes, valueBytes] = [0, 0];
+    for (const [index, reader] of readers.entries()) {
+      const prefix = prefixes[index]!;
+      const prefixBytes = Buffer.byteLength(prefix);
+      const values = new Map<string, Uint8Array>();
+      while (!reader.done) {
+        for (const { key, value } of orThrow(reader.step(PIECE))) {
+          nameBytes += key.length - prefixBytes;
+          valueBytes += value.length;
+          values.set(byteStringToUtf8(key.slice(prefixBytes)), value);
+        }
+        if (nameBytes > NAME_BYTES_MAX) throw exceeds(`${NAME_BYTES_MAX / 2 ** 20} MiB of names`);
+        if (valueBytes > VALUE_BYTES_MAX) throw exceeds(`${VALUE_BYTES_MAX / 2 ** 20} MiB of values`);
+        yield;
+      }
+      if (values.size > 0) sources.push({ prefix, values });
+    }
+    return { revision, sources };
+  } finally {
+    for (const { held } of readers) held.letGo();
   }
-  const found = result.responses.map(({ response_range }, index) => {
-    const prefix = prefixes[index]!;
-    return { prefix, values: valuesOf(response_range!.kvs, utf8ToByteString(prefix)) };
-  });
-  const sources = found.filter(({ values }) => values.size > 0);
-  const bytes = sources.flatMap(({ values }) => [...values.values()]).reduce((sum, { length }) => sum + length, 0);
-  if (bytes > BYTES_MAX) throw tooLarge(prefixes);
-  return { revision: result.header!.revision, sources };
 }
 
 export function rangeOf(prefix: string): RangeRequest {
@@ -55,33 +79,15 @@ export function rangeOf(prefix: string): RangeRequest {
   return { ...defaults(RangeRequest), key, range_end: prefixEnd(key) };
 }
 
-function valuesOf(kvs: readonly KeyValue[], prefix: ByteString): Map<string, Uint8Array> {
-  return new Map(kvs.map(({ key, value }) => [byteStringToUtf8(key.slice(prefix.length)), value]));
+function orThrow<T>(result: T | RosterError): T {
+  if (result instanceof RosterError) throw result;
+  return result;
 }
 
-/** Half a configuration would be worse than none, so the caller learns what it may not read. */
-async function refusal(
-  own: OwnRpcs,
-  call: KvCall,
-  prefixes: readonly string[],
-  error: RosterError,
-): Promise<RosterError> {
-  for (const prefix of prefixes) {
-    const result = await own.ask(rpcs.range, call, { ...rangeOf(prefix), count_only: true });
-    if (!(result instanceof RosterError) || result.status !== GrpcStatus.PERMISSION_DENIED) continue;
-    return new HttpError(`${error.message}: ${prefix}`, {
-      status: 403,
-      code: 'PermissionDenied',
-      hint: `Ask for a role that may read ${prefix}: rosterctl role grant-permission ROLE read ${prefix} --prefix.`,
-    });
-  }
-  return error;
-}
-
-function tooLarge(prefixes: readonly string[]): HttpError {
-  return new HttpError(`the values below ${prefixes.join(' and ')} have more than ${BYTES_MAX / 2 ** 20} MiB`, {
+export function tooLarge(text: string): HttpError {
+  return new HttpError(text, {
     status: 413,
     code: 'TooLarge',
-    hint: 'Read large values one by one: /kv/KEY.',
+    hint: 'Split the configuration, or read its keys through /kv/.',
   });
 }

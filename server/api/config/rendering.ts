@@ -1,0 +1,69 @@
+/** One computation of a response. Its memory counts against the read budget until the last holder releases it. */
+import { RosterError } from '../../../core/errors.ts';
+import { type ReadBudget, type Share, SMALL_READ_BYTES, tooLargeRead, tooManyReads } from '../rpc/read-budget.ts';
+import type { Answer } from './answer.ts';
+import type { Work, WorkQueue } from './work-queue.ts';
+
+/** Small configurations have their own queue, so that they do not wait for large ones. */
+export interface Queues {
+  readonly small: WorkQueue;
+  readonly large: WorkQueue;
+}
+
+/** Memory of the values and the response, relative to that of the values alone. */
+const RESPONSE_FACTOR = 2;
+
+export class Rendering {
+  readonly answer: Promise<Answer>;
+  cancelled = false;
+  #holders = 0;
+  readonly #onCancel: (() => void)[] = [];
+
+  /** `estimate` returns the memory of the keys that `work` reads. */
+  constructor(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<Answer>) {
+    this.answer = this.#render(budget, queues, estimate, work);
+  }
+
+  /** `listener` runs when the last holder has left. */
+  onCancel(listener: () => void): void {
+    if (this.cancelled) listener();
+    else this.#onCancel.push(listener);
+  }
+
+  /** Keeps the response until `signal` aborts or the returned function is called. */
+  hold(signal: AbortSignal): () => void {
+    let held = true;
+    const release = () => {
+      if (!held) return;
+      held = false;
+      signal.removeEventListener('abort', release);
+      if (--this.#holders > 0) return;
+      this.cancelled = true;
+      for (const listener of this.#onCancel.splice(0)) listener();
+    };
+    this.#holders++;
+    signal.addEventListener('abort', release);
+    return release;
+  }
+
+  async #render(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<Answer>): Promise<Answer> {
+    const readBytes = await queues.small.call(estimate, this);
+    const { bytesMax } = budget.limits;
+    const bytes = RESPONSE_FACTOR * readBytes;
+    const isLarge = bytes > SMALL_READ_BYTES;
+    if (isLarge && readBytes > bytesMax) throw tooLargeRead(bytesMax);
+    const share = isLarge ? await this.#reserve(budget, bytes) : budget.share();
+    this.onCancel(() => share.release());
+    const answer = await (isLarge ? queues.large : queues.small).run(work, this);
+    // Placeholders, escapes and indentation can make a response much larger than its values.
+    const { length } = answer.body;
+    if (share.grow(length) || length <= SMALL_READ_BYTES) return answer;
+    throw length > bytesMax ? tooLargeRead(bytesMax) : tooManyReads();
+  }
+
+  #reserve(budget: ReadBudget, bytes: number): Promise<Share> {
+    return new Promise((resolve, reject) => {
+      budget.reserve(bytes, this, (share) => (share instanceof RosterError ? reject(share) : resolve(share)));
+    });
+  }
+}

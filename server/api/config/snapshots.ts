@@ -1,0 +1,97 @@
+/**
+ * Lets identical requests of one user share a watch, an ETag and a rendering for as long as the keys are unchanged. The
+ * store is read directly, so each request must check its own permissions before it joins and before it sends a body.
+ */
+import type { RpcContext } from '../rpc/context.ts';
+import type { Address } from './address.ts';
+import { type Answer, type AnswerOptions, renderAnswer } from './answer.ts';
+import { ChangeWatch } from './change.ts';
+import { type Queues, Rendering } from './rendering.ts';
+import { estimateBytes, prefixesOf, readSources } from './sources.ts';
+import type { Work } from './work-queue.ts';
+
+/** Everything that a response depends on besides the keys. */
+export interface Query {
+  /** Undefined while authentication is disabled. */
+  readonly user: string | undefined;
+  readonly address: Address;
+  readonly options: AnswerOptions;
+}
+
+/** A configuration from its first read until its next change. It holds no values while requests only wait. */
+export class Snapshot {
+  /** Number of requests that have joined. */
+  requests = 0;
+  /** Set when the first rendering begins to read. */
+  watch: ChangeWatch | undefined;
+  /** Set when the first rendering has finished. */
+  etag: string | undefined;
+  readonly #context: RpcContext;
+  readonly #queues: Queues;
+  readonly #query: Query;
+  #rendering: Rendering | undefined;
+
+  constructor(context: RpcContext, queues: Queues, query: Query) {
+    this.#context = context;
+    this.#queues = queues;
+    this.#query = query;
+  }
+
+  get isCurrent(): boolean {
+    return this.watch?.isUnchangedAt(this.#context.machine.store.revision) ?? true;
+  }
+
+  /** Returns the rendering that other requests still hold, or starts one. The caller must hold it at once. */
+  render(): Rendering {
+    if (this.#rendering === undefined) {
+      const prefixes = prefixesOf(this.#query.address);
+      const estimate = () => estimateBytes(this.#context, prefixes);
+      this.#rendering = new Rendering(this.#context.reads, this.#queues, estimate, this.#compute(prefixes));
+      this.#rendering.onCancel(() => {
+        this.#rendering = undefined;
+      });
+    }
+    return this.#rendering;
+  }
+
+  *#compute(prefixes: readonly string[]): Work<Answer> {
+    const { address, options } = this.#query;
+    this.watch ??= new ChangeWatch(this.#context, prefixes);
+    const answer = yield* renderAnswer(address, yield* readSources(this.#context, prefixes), options);
+    this.etag = answer.etag;
+    return answer;
+  }
+}
+
+export class Snapshots {
+  readonly #context: RpcContext;
+  readonly #queues: Queues;
+  readonly #latest = new Map<string, Snapshot>();
+
+  constructor(context: RpcContext, queues: Queues) {
+    this.#context = context;
+    this.#queues = queues;
+    context.stopping?.addEventListener('abort', () => {
+      for (const { watch } of this.#latest.values()) watch?.wakeAll();
+    });
+  }
+
+  /** Calls `use` with a snapshot that is current now. */
+  async join<T>(query: Query, use: (snapshot: Snapshot) => Promise<T>): Promise<T> {
+    const key = JSON.stringify(query);
+    let snapshot = this.#latest.get(key);
+    if (snapshot === undefined || !snapshot.isCurrent) {
+      snapshot = new Snapshot(this.#context, this.#queues, query);
+      this.#latest.set(key, snapshot);
+    }
+    snapshot.requests++;
+    try {
+      return await use(snapshot);
+    } finally {
+      if (--snapshot.requests === 0) {
+        snapshot.watch?.close();
+        if (this.#latest.get(key) === snapshot) this.#latest.delete(key);
+      }
+    }
+  }
+}
