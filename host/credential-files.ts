@@ -34,6 +34,10 @@ export function readTlsFiles(
   paths: { readonly [Field in PemField]?: string | undefined },
   { labels = LABELS, check, onProblem }: TlsFileOptions = {},
 ): Pem {
+  // Callers in JavaScript have no compiler, and a misspelled `ca` would trust the system's CAs.
+  if (typeof paths !== 'object' || paths === null || Object.keys(paths).some((name) => !Object.hasOwn(LABELS, name))) {
+    throw otherError(GrpcStatus.INVALID_ARGUMENT, 'readTlsFiles takes an object with the paths ca, cert and key');
+  }
   const files = PEM_FIELDS.flatMap((field) => {
     const path = paths[field];
     return path ? [{ field, read: fileReader(path, labels[field]) }] : [];
@@ -70,6 +74,10 @@ export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}
 
 /** A pipe, as in `--key <(command)`, can be read only once. */
 function fileReader(path: string, label: string): () => Buffer {
+  // The error of a failed read would quote the key.
+  if (typeof path !== 'string' || path.includes('-----BEGIN')) {
+    throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected the path of a file for ${label}`);
+  }
   let piped: Buffer | undefined;
   return () => {
     try {

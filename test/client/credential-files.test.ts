@@ -50,6 +50,11 @@ it("keeps the previous pair if the caller's check rejects the renewed one", () =
   expect(problems).toEqual(['still using the previous TLS files: it has a common name']);
 });
 
+it('rejects a misspelled name, and a key in place of its path without quoting it', () => {
+  expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('the paths ca, cert and key');
+  expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected the path of a file for the private key$/);
+});
+
 it('reads a pipe only once', () => {
   const pipe = join(directory, 'pipe');
   execFileSync('mkfifo', [pipe]);

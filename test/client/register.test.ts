@@ -157,7 +157,9 @@ describe('a program that registers itself', () => {
       expect(client.register(name, options as RegisterOptions)).rejects;
     await refused('a/b', at(1)).toThrow('name must be a name without "/"');
     await refused('a', {}).toThrow('port must be a number from 1 to 65535, not undefined');
-    await refused('a', at(1, { address: 'localhost' })).toThrow('address must be an IP address, not "localhost"');
+    await refused('a', at(1, { address: 'localhost' })).toThrow(
+      'address must be an IP address without a zone, not "localhost"',
+    );
     await refused('a', at(1, { weight: -1 })).toThrow('weight must be a whole number from 0');
     await refused('a', at(1, { layouts: ['consul'] })).toThrow('layouts must be');
     await refused('a', at(1, { attrs: { text: 'x'.repeat(2_000_000) } })).toMatchObject({ kind: 'refused' });

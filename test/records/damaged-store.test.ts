@@ -192,7 +192,9 @@ it('rosterctl lists the valid records and warns about the others', async () => {
   }
   await mkdir(join(directory, 'git'));
   await writeFile(join(directory, 'git/key-1'), 'x');
-  expect(await ctl(`apply ${join(directory, 'git')} --prefix /config/applied/ --name git`)).toMatchObject({ code: 0 });
+  expect(await ctl(`apply ${join(directory, 'git')} --prefix /config/applied/ --name git --force`)).toMatchObject({
+    code: 0,
+  });
 });
 
 it('a new release repairs a damaged one', async () => {
