@@ -52,11 +52,13 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
   });
   const { machine, recovered, identity } = storage;
   const last = recovered.prevIndex + recovered.entries.length;
+  const lastTerm = recovered.entries.at(-1)?.term ?? recovered.prevTerm;
   await calledBack((done) => storage.wal.close(done));
   await storage.close();
   return `member     ${identity.memberId.toString(16)} of cluster ${identity.clusterId.toString(16)}
 database   entries up to ${machine.appliedIndex}, revision ${machine.store.revision}
 log        entries up to ${last}
+last entry ${last} of term ${lastTerm}
 The member can be started.
 `;
 }
