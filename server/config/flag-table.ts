@@ -110,6 +110,20 @@ export function parseFlags<Table extends FlagTable>(
   return { values: values as FlagValues<Table>, given };
 }
 
+/** Separates the flags and their values from the other arguments. */
+export function splitOperands(table: FlagTable, args: readonly string[]): { operands: string[]; flagArgs: string[] } {
+  const flagArgs: string[] = [];
+  const operands: string[] = [];
+  for (let i = 0; i < args.length; i++) {
+    const arg = args[i]!;
+    const name = /^--?([a-zA-Z0-9][\w-]*)$/.exec(arg)?.[1];
+    if (name !== undefined && table[name]?.boolean !== true && i + 1 < args.length) flagArgs.push(arg, args[++i]!);
+    else if (arg.startsWith('-')) flagArgs.push(arg);
+    else operands.push(arg);
+  }
+  return { operands, flagArgs };
+}
+
 /** Default width of a terminal. */
 const LINE_LENGTH = 80;
 

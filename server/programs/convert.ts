@@ -1,55 +1,78 @@
-/** `roster convert DIR`: makes a data directory of a stopped etcd one of Roster, as the first start does. */
+/** `roster convert DIR`: converts the data directory of a stopped etcd, as the first start does. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { describeFlags, type FlagTable, parseFlags, UsageError } from '../config/flag-table.ts';
-import { flag } from '../config/values.ts';
-import { takeOver } from '../storage/etcd/take-over.ts';
+import { describeFlags, type FlagTable, parseFlags, splitOperands, UsageError } from '../config/flag-table.ts';
+import { flag, list, text } from '../config/values.ts';
+import type { Built } from '../storage/etcd/build.ts';
+import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-over.ts';
+import { parseVersion } from '../storage/etcd/version.ts';
 
 const flags = {
+  'dry-run': flag(false, 'run all checks and print the counts without changing DIR; needs space for a copy in $TMPDIR'),
   'force-new-cluster': flag(
     false,
     'accept the directory of one of several members, and make it the first member of a new cluster. Stop all others first',
   ),
+  'assume-stopped': list('with --force-new-cluster: names or IDs of unreachable members that you know are stopped'),
+  'etcd-version': text('', 'exact version of the etcd that last ran on DIR, such as 3.4.23; rarely needed'),
+  'drop-v2-auth': flag(false, 'omit the v2 API users and roles; only v3 authentication then protects the v2 keys'),
+  'drop-v2-conflicts': flag(false, 'omit v2 keys that conflict with v3 keys or have unsupported names'),
+  'drop-v2-keys': flag(false, 'omit all v2 keys'),
 } as const satisfies FlagTable;
 
 const help = `usage: roster convert DIR [flags]
 
-Makes the data directory of a stopped etcd, 3.4 or later, one of Roster, with
-all keys and their revisions, leases, users and roles. roster serve does the same
-when it is started on such a directory. The files of etcd stay unchanged in
-DIR/member.etcd.
+Converts the data directory of a stopped etcd, 3.4 or later, with all keys and
+their revisions, leases, users and roles. roster serve does the same when it is
+started on such a directory. etcd's files stay unchanged in DIR/member.etcd.
 ${describeFlags(flags)}
 `;
 
 /** Runs one command line and returns the text for standard output. Throws UsageError or RosterError. */
 export async function runConvertCommand(args: readonly string[], onNote: (line: string) => void): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
-  const paths = args.filter((arg) => !arg.startsWith('-'));
-  const { values } = parseFlags(
-    flags,
-    args.filter((arg) => arg.startsWith('-')),
-    {},
-  );
-  const [dataDir] = paths;
-  if (dataDir === undefined || paths.length > 1) throw new UsageError('roster convert needs one data directory');
-  const taken = await takeOver({
+  const { operands, flagArgs } = splitOperands(flags, args);
+  const { values } = parseFlags(flags, flagArgs, {});
+  const [dataDir] = operands;
+  if (dataDir === undefined || operands.length > 1) throw new UsageError('roster convert needs one data directory');
+  const etcdVersion = parseVersion(values['etcd-version']);
+  if (etcdVersion === undefined && values['etcd-version'] !== '') {
+    throw new UsageError('--etcd-version must be a full version, such as 3.4.23');
+  }
+  const options: TakeOverOptions = {
     dataDir,
     walDir: '',
     forceNewCluster: values['force-new-cluster'],
-    // Only roster serve knows the certificates for the others.
-    isRunning: async () => false,
+    assumeStopped: values['assume-stopped'],
+    etcdVersion,
+    dropV2Auth: values['drop-v2-auth'],
+    dropV2Conflicts: values['drop-v2-conflicts'],
+    dropV2Keys: values['drop-v2-keys'],
     warn: onNote,
     onRead() {},
-  });
-  if (taken === undefined) {
+  };
+  const notEtcd = (): never => {
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} is not a data directory of etcd`);
+  };
+  if (values['dry-run']) {
+    return `${report((await dryRun(options)) ?? notEtcd(), onNote)}Dry run: ${dataDir} can be converted and is unchanged.\n`;
   }
-  const { member, identity, revision, replayed, kept, v2Missing } = taken;
-  for (const path of v2Missing)
-    onNote(`the key ${path} of the v2 API was not taken over: the v3 API has one of this name`);
+  const taken = (await takeOver(options)) ?? notEtcd();
+  return `${report(taken, onNote)}The member can be started: roster serve --data-dir ${dataDir}
+The files of etcd are unchanged in ${taken.kept}. Remove them when you do not need them any more.
+`;
+}
+
+function report(built: Built, onNote: (line: string) => void): string {
+  const { member, identity } = built;
+  for (const path of built.v2Missing) onNote(`omitted the v2 key ${path} (--drop-v2-conflicts)`);
   return `member     ${identity.memberId.toString(16)} of cluster ${identity.clusterId.toString(16)}
-revision   ${revision}
-log        entries up to ${member.index}, of which the database lacked ${replayed}
-The member can be started: roster serve --data-dir ${dataDir}
-The files of etcd are unchanged in ${kept}. Remove them when you do not need them any more.
+revision   ${built.revision}
+log        entries up to ${member.index}, of which the database lacked ${built.unapplied}
+last entry ${member.index} of term ${member.term}
+requests   ${built.replayed} replayed, ${built.rejected} of them rejected by etcd
+keys       ${built.keys} v3, ${built.v2Keys} v2
+leases     ${built.leases}
+users      ${built.users}, authentication ${built.authEnabled ? 'enabled' : 'disabled'}
+roles      ${built.roles}
 `;
 }

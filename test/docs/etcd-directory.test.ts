@@ -37,7 +37,7 @@ ${put('color')}
 cd machine1`,
         forever: { 'roster serve': `${FIRST} endpoint health` },
         after: `${FIRST} get color --print-value-only`,
-        prints: 'blue\n',
+        prints: /^keys +1 v3, 0 v2\n[\s\S]*^Dry run: .*\nblue\n$/m,
       },
       'rm -r /var/lib/etcd/default/member.etcd': {},
       'roster convert': {

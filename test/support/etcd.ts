@@ -9,8 +9,8 @@ export interface RunningEtcd {
   readonly endpoint: string;
   readonly pid: number;
   readonly dataDir: string;
-  /** Kills the process. `start` uses the same ports and data. */
-  kill(): Promise<void>;
+  /** Kills the process, by default with SIGKILL. `start` uses the same ports and data. */
+  kill(signal?: NodeJS.Signals): Promise<void>;
   /** Starts again after `kill`, and resolves when the server answers. */
   start(): Promise<void>;
   /** Kills the process and removes its data. */
@@ -50,7 +50,7 @@ export async function startEtcd(binary = 'etcd', args: readonly string[] = [], d
     get pid() {
       return server.pid;
     },
-    kill: () => server.kill(),
+    kill: (signal) => server.kill(signal),
     start: () => server.start(),
     stop,
   };
@@ -67,12 +67,18 @@ export async function membersChangeable(endpoint: string): Promise<void> {
 
 export interface RunningEtcdCluster {
   readonly members: readonly Omit<RunningEtcd, 'stop'>[];
+  /** In the order of `members`, whose names are m0, m1, and so on. */
+  readonly peerUrls: readonly string[];
   /** Kills all members and removes their data. */
   stop(): Promise<void>;
 }
 
 /** Starts a new cluster of real etcds. Resolves when all members answer. */
-export async function startEtcdCluster(size: number, binary = 'etcd'): Promise<RunningEtcdCluster> {
+export async function startEtcdCluster(
+  size: number,
+  binary = 'etcd',
+  args: readonly string[] = [],
+): Promise<RunningEtcdCluster> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
   const peers: string[] = [];
   for (let i = 0; i < size; i++) peers.push(`http://127.0.0.1:${await freePort()}`);
@@ -81,10 +87,11 @@ export async function startEtcdCluster(size: number, binary = 'etcd'): Promise<R
     const flags = ['--name', `m${i}`, '--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer];
     const all = peers.map((url, j) => `m${j}=${url}`).join(',');
     const endpoint = `127.0.0.1:${await freePort()}`;
-    members.push(new Member(binary, endpoint, join(folder, `m${i}`), [...flags, '--initial-cluster', all]));
+    members.push(new Member(binary, endpoint, join(folder, `m${i}`), [...flags, '--initial-cluster', all, ...args]));
   }
   const cluster: RunningEtcdCluster = {
     members,
+    peerUrls: peers,
     async stop() {
       await Promise.all(members.map((member) => member.kill()));
       await rm(folder, { recursive: true, force: true });
@@ -118,8 +125,8 @@ class Member {
     return this.#child!.pid!;
   }
 
-  async kill(): Promise<void> {
-    this.#child?.kill('SIGKILL');
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.#child?.kill(signal);
     await this.#gone;
   }
 

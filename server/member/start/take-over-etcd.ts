@@ -2,14 +2,11 @@
 import { takeOver } from '../../storage/etcd/take-over.ts';
 import type { StorageOptions } from './open-storage.ts';
 
-export interface TakeOverEtcdOptions
-  extends Pick<StorageOptions, 'dataDir' | 'walDir' | 'wait' | 'forceNewCluster' | 'log' | 'onProgress'> {
-  /** Whether a member answers at these peer URLs. */
-  readonly isRunning: (peerUrls: readonly string[]) => Promise<boolean>;
-}
+export type TakeOverEtcdOptions = Pick<
+  StorageOptions,
+  'dataDir' | 'walDir' | 'wait' | 'forceNewCluster' | 'log' | 'onProgress'
+>;
 
-/** Paths in one message. */
-const PATHS_MAX = 20;
 /** Interval of progress messages. */
 const PROGRESS_INTERVAL_MS = 2000;
 
@@ -30,15 +27,9 @@ export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> 
     },
   });
   if (taken === undefined) return;
-  const { revision, replayed, kept, v2Missing } = taken;
-  if (v2Missing.length > 0) {
-    log.warn(
-      { paths: v2Missing.slice(0, PATHS_MAX), count: v2Missing.length },
-      'these keys of the v2 API were not taken over, because the v3 API has keys with their names',
-    );
-  }
+  const { revision, unapplied, kept } = taken;
   log.warn(
-    { revision, replayed },
+    { revision, replayed: unapplied },
     `this data directory was one of etcd and is now one of Roster. The files of etcd are unchanged in ${kept}: remove them when you do not need them any more`,
   );
 }

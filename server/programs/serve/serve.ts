@@ -54,12 +54,7 @@ async function startWithTls(
   });
   const { onProgress, inMemory = false } = options;
   const settings = storageOptions(flags, tls, log, signal);
-  const isRunning = (urls: readonly string[]) =>
-    fetchMembers(urls, { tls: tls.peer, timeoutMs: HEALTH_TIMEOUT_MS }).then(
-      () => true,
-      () => false,
-    );
-  if (!inMemory) await takeOverEtcd({ ...settings, isRunning, ...(onProgress === undefined ? {} : { onProgress }) });
+  if (!inMemory) await takeOverEtcd({ ...settings, ...(onProgress === undefined ? {} : { onProgress }) });
   const storage = await (inMemory ? openMemoryStorage : openStorage)({
     ...settings,
     measurements,

@@ -2,7 +2,7 @@
  * `roster snapshot status FILE` and `roster snapshot restore FILE`, with the flags and the output of etcdutl. Returns
  * the output instead of printing it.
  */
-import { describeFlags, type FlagTable, parseFlags, UsageError } from '../../config/flag-table.ts';
+import { describeFlags, type FlagTable, parseFlags, splitOperands, UsageError } from '../../config/flag-table.ts';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import { DEFAULT_PEER_URL } from '../../config/serve-flags.ts';
 import { choice, flag, literal, text, urls, whole } from '../../config/values.ts';
@@ -136,15 +136,7 @@ async function sourceOf(path: string, until: string): Promise<BackupSource> {
 
 /** Separates the file name from the flags around it. */
 function split(table: FlagTable, args: readonly string[], command: string): { file: string; flags: string[] } {
-  const flags: string[] = [];
-  const files: string[] = [];
-  for (let i = 0; i < args.length; i++) {
-    const arg = args[i]!;
-    const name = /^--?([a-zA-Z0-9][\w-]*)$/.exec(arg)?.[1];
-    if (name !== undefined && table[name]?.boolean !== true && i + 1 < args.length) flags.push(arg, args[++i]!);
-    else if (arg.startsWith('-')) flags.push(arg);
-    else files.push(arg);
-  }
+  const { operands: files, flagArgs: flags } = splitOperands(table, args);
   if (files.length !== 1) throw new UsageError(`roster snapshot ${command} requires one argument, the snapshot file`);
   return { file: files[0]!, flags };
 }

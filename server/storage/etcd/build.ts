@@ -1,8 +1,7 @@
 /**
- * Makes a data directory of Roster from the database and the log of etcd. Keys keep their revisions, and the log goes on
- * after etcd's last entry. Only reads etcd's files.
+ * Builds a Roster data directory from etcd's database and log. Keys keep their revisions, and the log continues after
+ * etcd's last entry. Only reads etcd's files.
  */
-import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -12,191 +11,182 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { Membership } from '../../../core/membership/membership.ts';
 import { confStateOf } from '../../../core/raft/conf-change.ts';
-import { utf8ToByteString } from '../../../core/util/bytes.ts';
-import { decode, defaults } from '../../../core/wire/binary.ts';
-import { AlarmAction, AlarmMember, type Member } from '../../../core/wire/messages.ts';
-import { InternalRequest, V2Op, V2Request } from '../../../core/wire/stored.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import { AlarmAction, Member } from '../../../core/wire/messages.ts';
 import { clusterId, type Identity } from '../../config/identity.ts';
-import type { BboltReader } from '../bbolt/reader.ts';
 import { calledBack } from '../disk/called-back.ts';
 import { openDataDir } from '../disk/data-dir.ts';
 import { LmdbBackend } from '../disk/lmdb-backend.ts';
 import { SnapshotFile } from '../snapshot/file.ts';
 import { UNUSABLE } from '../snapshot/format.ts';
-import { rowsOf } from '../snapshot/from-etcd.ts';
 import { committed, copyRows, createLog } from '../snapshot/new-state.ts';
-import { memberText } from './conf.ts';
-import { type EtcdLog, type LogFolders, readEtcdLog, snapshotFiles } from './log.ts';
-import { EntryType } from './messages.ts';
-import { requestOf, v2RequestOf } from './requests.ts';
-import type { V2Store } from './v2-store.ts';
+import { EtcdAlarms } from './alarms.ts';
+import { type EtcdCluster, replayCluster } from './cluster.ts';
+import { type LogEntries, type LogHead, readLogEntries, readLogHead } from './log.ts';
+import type { EtcdMember } from './other-members.ts';
+import { refusal } from './refusal.ts';
+import { type ReplayCounts, replayV3 } from './replay.ts';
+import { receivedDatabasePath } from './snap-files.ts';
+import { type AddedV2Keys, addV2Keys, checkV2Store, raiseRevision, type V2Options } from './v2-keys.ts';
+import type { ExactVersion } from './version.ts';
 
-/** Limits the memory for changes that are not in the new database yet. */
-const PENDING_WRITES_MAX = 10_000;
-const ENTRIES_PER_TURN = 200;
-
-export interface BuildOptions {
-  readonly source: LogFolders;
+export interface BuildOptions extends V2Options {
+  readonly source: { readonly wal: string; readonly snap: string };
+  /** See --etcd-version. */
+  readonly etcdVersion?: ExactVersion | undefined;
   /** Throws a RosterError if the directory of this member cannot become a cluster of its own. */
   readonly check: (found: EtcdMember) => Promise<void>;
   /** Called with the bytes of the database that were read. */
   readonly onRead: (bytes: number, total: number) => void;
 }
 
-/** The member of etcd that a directory belongs to. */
-export interface EtcdMember {
-  readonly self: Member;
-  /** The other members of its cluster. */
-  readonly others: readonly Member[];
-  /** Whether its cluster has removed it. */
-  readonly removed: boolean;
-  /** Its last entry. */
-  readonly index: number;
-  readonly term: number;
-}
-
-export interface Built {
+export interface Built extends Added {
   readonly member: EtcdMember;
   readonly identity: Identity;
-  readonly revision: number;
   /** Entries of the log that the database did not have. */
-  readonly replayed: number;
-  /** Keys of the v2 API that are missing, because there are keys of the v3 API at their places. */
-  readonly v2Missing: readonly string[];
+  readonly unapplied: number;
+}
+
+interface Added extends AddedV2Keys, ReplayCounts {
+  readonly revision: number;
+  /** v3 keys and leases, without those that represent v2 keys. */
+  readonly keys: number;
+  readonly leases: number;
+  readonly users: number;
+  readonly roles: number;
+  readonly authEnabled: boolean;
+}
+
+/** What was read from etcd's directory. */
+interface Source {
+  readonly file: SnapshotFile;
+  readonly log: LogEntries;
+  readonly cluster: EtcdCluster;
+  readonly member: EtcdMember;
 }
 
 /** Throws a RosterError that names the file if one of etcd's files is damaged. */
 export async function buildFromEtcd(path: string, options: BuildOptions): Promise<Built> {
-  const database = databaseOf(options.source.snap);
+  const { source, onRead } = options;
+  const head = await readLogHead(source.wal);
+  let database = join(source.snap, 'db');
+  let file: SnapshotFile | undefined;
   try {
-    return await build(path, database, options);
+    file = await SnapshotFile.open(database, { allowDatabase: true, onRead });
+    const received = receivedDatabasePath(source.snap, head.snapshot);
+    if (file.facts.index < head.snapshot.index && fs.existsSync(received)) {
+      await file.close();
+      database = received;
+      file = await SnapshotFile.open(database, { allowDatabase: true, onRead });
+    }
+    if (file.facts.index < head.snapshot.index) {
+      const why = `it ends at entry ${file.facts.index}, but the log continues after entry ${head.snapshot.index}`;
+      throw otherError(GrpcStatus.DATA_LOSS, `etcd's database is damaged: ${database}: ${why}`);
+    }
+    return await build(path, file, head, options);
   } catch (error) {
     if (!(error instanceof RosterError && error.message.startsWith(UNUSABLE))) throw error;
     const cause = error.message.slice(UNUSABLE.length);
     throw otherError(GrpcStatus.DATA_LOSS, `etcd's database is damaged: ${database}: ${cause}`, { cause: error });
-  }
-}
-
-async function build(path: string, database: string, { source, check, onRead }: BuildOptions): Promise<Built> {
-  const file = await SnapshotFile.open(database, { allowDatabase: true, onRead });
-  try {
-    const log = await readEtcdLog(source, file.facts.index);
-    const member = memberOf(log, file);
-    await check(member);
-    const { ID: memberId } = member.self;
-    // A member of a larger cluster begins another one, which must not be taken for the old one.
-    const isSame = member.others.length === 0 && !member.removed;
-    const identity = { memberId, clusterId: isSame ? log.clusterId : clusterId([memberId]) };
-    const dataDir = await openDataDir(path);
-    try {
-      const backend = new LmdbBackend({ directory: dataDir.dbPath });
-      let added: Added;
-      try {
-        await copyRows(file, backend);
-        added = await addState(backend, file, log, member);
-      } finally {
-        await calledBack((done) => backend.close(done));
-      }
-      const { index, ...rest } = added;
-      await createLog(dataDir.walPath, identity, { index, term: member.term });
-      return { member, identity, replayed: log.entries.length, ...rest };
-    } finally {
-      dataDir.close();
-    }
   } finally {
-    await file.close();
+    await file?.close();
   }
 }
 
-/** etcd may have stopped before it replaced its database by one that the leader had sent. */
-function databaseOf(folder: string): string {
-  const newest = snapshotFiles(folder).at(-1)?.index ?? 0;
-  const sent = join(folder, `${newest.toString(16).padStart(16, '0')}.snap.db`);
-  return fs.existsSync(sent) ? sent : join(folder, 'db');
-}
-
-function memberOf(log: EtcdLog, { database, facts }: SnapshotFile): EtcdMember {
-  const texts = new Map(log.members.texts);
-  for (const [key, value] of database === undefined ? [] : rowsOf(database, 'members')) {
-    const text = memberText(value);
-    if (text !== undefined) texts.set(BigInt(`0x${key}`), text);
+async function build(path: string, file: SnapshotFile, head: LogHead, options: BuildOptions): Promise<Built> {
+  const { wal, snap } = options.source;
+  const { memberId, snapshot } = head;
+  const log = await readLogEntries(wal, snapshot, file.facts.index);
+  const cluster = replayCluster({ file, snap, snapshot, entries: log.entries }, options.etcdVersion);
+  const { current } = cluster.members;
+  const member: EtcdMember = {
+    self: { ...(current.get(memberId) ?? defaults(Member)), ID: memberId, isLearner: false },
+    others: [...current.values()].filter(({ ID }) => ID !== memberId),
+    removed: !current.has(memberId),
+    // A follower may apply committed entries before it has written them to its log.
+    index: Math.max(1, log.last.index, file.facts.index),
+    term: Math.max(1, log.last.term, file.facts.term),
+  };
+  await options.check(member);
+  checkV2Store(cluster.v2, options);
+  // A member of a larger cluster begins another one, which must not be taken for the old one.
+  const isSame = member.others.length === 0 && !member.removed;
+  const identity = { memberId, clusterId: isSame ? head.clusterId : clusterId([memberId]) };
+  const dataDir = await openDataDir(path);
+  try {
+    const backend = new LmdbBackend({ directory: dataDir.dbPath });
+    let added: Added & { index: number };
+    try {
+      await copyRows(file, backend);
+      added = await addState(backend, { file, log, cluster, member }, options);
+    } finally {
+      await calledBack((done) => backend.close(done));
+    }
+    const { index, ...rest } = added;
+    await createLog(dataDir.walPath, identity, { index, term: Math.max(member.term, head.highestTerm) });
+    return { member, identity, unapplied: Math.max(0, log.last.index - file.facts.index), ...rest };
+  } finally {
+    dataDir.close();
   }
-  const describe = (ID: bigint): Member => {
-    const { name, peerUrls, clientUrls } = texts.get(ID) ?? { name: '', peerUrls: [], clientUrls: [] };
-    return { ID, name, peerURLs: [...peerUrls], clientURLs: [...clientUrls], isLearner: false };
-  };
-  const last = log.entries.at(-1);
-  return {
-    self: describe(log.memberId),
-    others: [...log.members.ids].filter((id) => id !== log.memberId).map(describe),
-    removed: !log.members.ids.has(log.memberId),
-    index: last?.index ?? Math.max(1, facts.index),
-    term: Math.max(1, log.term, log.termBefore, facts.term),
-  };
 }
 
-interface Added extends Pick<Built, 'revision' | 'v2Missing'> {
-  /** The last entry that the state includes. */
-  readonly index: number;
-}
-
-/** Adds the member, the entries that the database lacks, and the keys of the v2 API. */
-async function addState(backend: LmdbBackend, file: SnapshotFile, log: EtcdLog, member: EtcdMember): Promise<Added> {
-  const conf = confStateOf([member.self.ID]);
+/** Adds the member, the entries that the database lacks, and the v2 keys. `index` is the last applied entry. */
+async function addState(backend: LmdbBackend, source: Source, options: V2Options): Promise<Added & { index: number }> {
+  const { file, log, cluster, member } = source;
+  const { v2 } = cluster;
   new Membership(backend).bootstrap([member.self]);
-  const index = log.entries.length === 0 ? member.index : file.facts.index;
-  writeApplied(backend, { index, term: Math.max(log.termBefore, file.facts.term), conf, release: '' });
+  writeApplied(backend, {
+    index: log.last.index > file.facts.index ? file.facts.index : member.index,
+    term: Math.max(log.appliedTerm, file.facts.term),
+    conf: confStateOf([member.self.ID]),
+    release: '',
+  });
+  let machine = await restoreMachine(backend);
+  const alarms = new EtcdAlarms(file.database);
+  const v3 = await replayV3(machine, log.entries, alarms, cluster.version);
+  checkRoles(machine);
+  const counts = countsOf(machine);
+  // v2 clients remember indexes, which are revisions from now on.
+  if (v2.used && v2.index > machine.store.revision) {
+    await calledBack((done) => machine.commit(done));
+    raiseRevision(backend, v2.index);
+    machine = await restoreMachine(backend);
+  }
+  const added = await addV2Keys(machine, v2, options);
+  const { revision } = machine.store;
+  for (const alarm of alarms.active) {
+    machine.alarms.apply({ ...alarm, action: AlarmAction.values.ACTIVATE, automatic: true }, revision);
+  }
+  for (const { ID } of member.others) machine.alarms.forget(ID);
+  await calledBack((done) => machine.commit(done));
+  const replayed = v3.replayed + cluster.replayed;
+  const rejected = v3.rejected + cluster.rejected;
+  return { ...counts, ...added, index: machine.appliedIndex, revision, replayed, rejected };
+}
+
+async function restoreMachine(backend: LmdbBackend): Promise<StateMachine> {
   await committed(backend);
   const machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
   for (const _ of machine.restore()) await nextTurn();
-  raiseAlarms(machine, file.database);
-  for (const [i, { index, term, type, data }] of log.entries.entries()) {
-    const isRequest = type === EntryType.NORMAL && data.length > 0 && v2RequestOf(data) === undefined;
-    const request = isRequest ? requestOf(data, (lease) => [...machine.lessor.keysOf(lease)]) : undefined;
-    machine.apply(index, term, request);
-    await pause(machine, i);
-  }
-  const v2Missing = await addV2Keys(machine, log.v2, member.term);
-  for (const { ID } of member.others) machine.alarms.forget(ID);
-  await calledBack((done) => machine.commit(done));
-  return { index: machine.appliedIndex, revision: machine.store.revision, v2Missing };
+  return machine;
 }
 
-async function pause(machine: StateMachine, done: number): Promise<void> {
-  if (machine.pendingWrites > PENDING_WRITES_MAX) await calledBack((finished) => machine.commit(finished));
-  else if (done % ENTRIES_PER_TURN === 0) await nextTurn();
+/** Older etcd versions store a permission with an empty start key but ignore it. In Roster it would grant access. */
+function checkRoles({ auth }: StateMachine): void {
+  for (const name of auth.roleNames()) {
+    if (!auth.role(name)!.keyPermission.some(({ key, range_end }) => key === '' && range_end !== '')) continue;
+    throw refusal(
+      `role ${name} has a permission with an empty start key, which grants nothing in etcd but would grant access in Roster. Revoke the permission or delete the role in etcd first`,
+    );
+  }
 }
 
-/** Roster has one store for both APIs, so these are new writes. Returns the paths that are in use. */
-async function addV2Keys(machine: StateMachine, v2: V2Store, term: number): Promise<string[]> {
-  const missing: string[] = [];
-  const nowMs = Date.now();
-  for (const { path, dir, value, expiresMs } of v2.leaves(nowMs)) {
-    const request: V2Request = {
-      ...defaults(V2Request),
-      op: V2Op.values.CREATE,
-      path: utf8ToByteString(path),
-      value: Buffer.from(value),
-      dir,
-      ttl: expiresMs === undefined ? 0 : Math.ceil((expiresMs - nowMs) / 1000),
-      has_ttl: expiresMs !== undefined,
-      time_ms: nowMs,
-    };
-    const requester = { user: '', auth_revision: 0, internal: true };
-    // The id of the lease follows from it.
-    const id = randomBytes(8).readBigUInt64BE();
-    const entry = { ...defaults(InternalRequest), id, requester, v2: request };
-    const result = machine.apply(machine.appliedIndex + 1, term, entry);
-    if (result === undefined || !('action' in result)) missing.push(path);
-    await pause(machine, machine.appliedIndex);
-  }
-  return missing;
-}
-
-/** While an alarm is raised, etcd refuses writes that are in its log. */
-function raiseAlarms({ alarms, store }: StateMachine, database: BboltReader | undefined): void {
-  for (const [key] of database === undefined ? [] : rowsOf(database, 'alarm')) {
-    const { memberID, alarm } = decode(AlarmMember, Buffer.from(key, 'latin1'));
-    alarms.apply({ action: AlarmAction.values.ACTIVATE, memberID, alarm, automatic: true }, store.revision);
-  }
+function countsOf({ store, lessor, auth }: StateMachine) {
+  return {
+    keys: store.keyCount,
+    leases: lessor.size,
+    users: auth.userNames().length,
+    roles: auth.roleNames().length,
+    authEnabled: auth.enabled,
+  };
 }

@@ -1,53 +1,67 @@
-/** The members of a cluster of etcd, as its log tells them. */
-import type { ConfState } from '../../../core/raft/messages.ts';
+/** The members of an etcd cluster, changed by log entries under etcd's rules. */
 import { decode } from '../../../core/wire/binary.ts';
+import type { Member } from '../../../core/wire/messages.ts';
 import { ConfChangeType, WalConfChange } from './messages.ts';
+import { damaged } from './wal-records.ts';
 
-export interface MemberText {
-  readonly name: string;
-  readonly peerUrls: readonly string[];
-  readonly clientUrls: readonly string[];
+/** The fields of etcd's JSON for a member. Its `id` exceeds the precision of JSON.parse. */
+interface MemberJson extends Partial<Omit<Member, 'ID'>> {
+  readonly isPromote?: boolean;
 }
 
-/** Voters and learners, with what the log says about each. */
 export class EtcdMembers {
-  readonly ids: Set<bigint>;
-  readonly texts = new Map<bigint, MemberText>();
+  /** Voters and learners. */
+  readonly current = new Map<bigint, Member>();
+  readonly removed = new Set<bigint>();
 
-  constructor(conf: ConfState | undefined) {
-    this.ids = new Set([...(conf?.voters ?? []), ...(conf?.learners ?? [])]);
+  /** Adds a member, or replaces those of its fields that `json` has. */
+  merge(ID: bigint, json: string): void {
+    const { name, peerURLs, clientURLs, isLearner } = parseMember(json);
+    const known = this.current.get(ID);
+    this.current.set(ID, {
+      ID,
+      name: name ?? known?.name ?? '',
+      peerURLs: peerURLs ?? known?.peerURLs ?? [],
+      clientURLs: clientURLs ?? known?.clientURLs ?? [],
+      isLearner: isLearner ?? known?.isLearner ?? false,
+    });
   }
 
-  /** `known`: the ids already include this change. */
-  apply(data: Uint8Array, known: boolean): void {
+  /** Applies a configuration change. Returns how often etcd writes to its v2 store for it: 0 if it rejects it. */
+  change(data: Uint8Array, learnersMax: number): number {
     const { type, node_id: id, context } = decode(WalConfChange, data);
-    if (!known && type === ConfChangeType.REMOVE) this.ids.delete(id);
-    else if (!known && type !== ConfChangeType.UPDATE) this.ids.add(id);
-    const text = memberText(context);
-    if (text !== undefined && text.peerUrls.length > 0) this.texts.set(id, text);
+    const known = this.current.get(id);
+    if (this.removed.has(id)) return 0;
+    if (type === ConfChangeType.REMOVE) {
+      if (!this.current.delete(id)) return 0;
+      this.removed.add(id);
+      return 2;
+    }
+    const json = Buffer.from(context).toString();
+    const { peerURLs, isLearner = false, isPromote = false } = parseMember(json);
+    if (isPromote) {
+      if (known?.isLearner !== true) return 0;
+      this.current.set(id, { ...known, isLearner: false });
+      return 1;
+    }
+    const others = [...this.current.values()].filter(({ ID }) => ID !== id);
+    if (others.some((other) => other.peerURLs.some((url) => peerURLs?.includes(url)))) return 0;
+    if (type === ConfChangeType.UPDATE) {
+      if (known === undefined) return 0;
+      this.current.set(id, { ...known, peerURLs: peerURLs ?? [], isLearner });
+      return 1;
+    }
+    if (known !== undefined) return 0;
+    if (isLearner && others.filter((other) => other.isLearner).length >= learnersMax) return 0;
+    this.merge(id, json);
+    return 1;
   }
 }
 
-/** How many writes to the v2 store a change of members is. */
-export function v2Writes(data: Uint8Array): number {
-  // A removed member is also noted as removed.
-  return decode(WalConfChange, data).type === ConfChangeType.REMOVE ? 2 : 1;
-}
-
-/** Reads etcd's JSON of a member. Ids in it exceed the numbers of JSON.parse, so the caller has them from elsewhere. */
-export function memberText(json: Uint8Array): MemberText | undefined {
+function parseMember(json: string): MemberJson {
   try {
-    const value = JSON.parse(Buffer.from(json).toString()) as Record<string, unknown> | null;
-    const texts = (list: unknown) => (Array.isArray(list) ? list.filter((each) => typeof each === 'string') : []);
-    if (typeof value !== 'object' || value === null) return undefined;
-    const { name } = value;
-    return {
-      name: typeof name === 'string' ? name : '',
-      peerUrls: texts(value.peerURLs),
-      clientUrls: texts(value.clientURLs),
-    };
+    return (JSON.parse(json) as MemberJson | null) ?? {};
   } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
+    throw damaged('a member record', String(error));
   }
 }

@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { MARKER, syncFolder } from '../disk/marker.ts';
+import { refusal } from './refusal.ts';
 
 /** Where the files of etcd are afterwards. */
 export const KEPT = 'member.etcd';
@@ -27,10 +27,7 @@ export function isHalfExchanged(root: string): boolean {
 export function refuseKept(root: string): void {
   const kept = join(root, KEPT);
   if (!fs.existsSync(kept)) return;
-  throw otherError(
-    GrpcStatus.FAILED_PRECONDITION,
-    `${kept} has the files of etcd from an earlier conversion: move or remove that folder first`,
-  );
+  throw refusal(`${kept} has the files of etcd from an earlier conversion: move or remove that folder first`);
 }
 
 /** Removes what an interrupted conversion has left. */

@@ -1,18 +1,60 @@
-/** Notices an etcd that still runs on a directory. */
+/** Detects an etcd that is still running on a directory. */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { systemCode } from '../disk/disk-error.ts';
+import { refusal } from './refusal.ts';
 
-/** The exit code of flock(1) for a file that another process has locked, chosen so that no other failure has it. */
-const LOCKED = 75;
+/** The same on Linux, macOS and the BSDs. */
+const LOCK_SH = 1;
+const LOCK_NB = 4;
 
-/** etcd locks its database. Returns false where flock(1) is not installed: then {@link traces} must be compared. */
-export function isLockedByEtcd(snap: string): boolean {
-  const { status } = spawnSync('flock', ['-n', '-E', String(LOCKED), join(snap, 'db'), 'true'], { stdio: 'ignore' });
-  return status === LOCKED;
+type LockResult = 'locked' | 'in use' | { readonly failed: string };
+
+/**
+ * Takes a shared flock(2) on etcd's database, which a running etcd locks exclusively. Returns the function that releases
+ * it. Throws a RosterError if etcd is running, or if the lock cannot be checked.
+ */
+export async function lockDatabase(root: string): Promise<() => void> {
+  const path = join(root, 'member', 'snap', 'db');
+  let fd: number;
+  try {
+    fd = fs.openSync(path, 'r');
+  } catch (error) {
+    throw refusal(`cannot open the etcd database ${path}: ${systemCode(error) || String(error)}`);
+  }
+  const result = (await lockWithLibc(fd)) ?? lockWithProgram(fd);
+  if (result === 'locked') return () => fs.closeSync(fd);
+  fs.closeSync(fd);
+  if (result === 'in use') throw stillRunning(root);
+  throw refusal(`cannot check whether etcd is running on ${root}: ${result.failed}`);
 }
 
-/** Sizes and times of all files in `folders`: they stay the same unless somebody writes there. */
+export function stillRunning(root: string): Error {
+  return refusal(`etcd still runs on ${root}: stop it first`);
+}
+
+/** Returns undefined if koffi is not installed or has no binary for this platform. */
+async function lockWithLibc(fd: number): Promise<LockResult | undefined> {
+  const koffi = process.platform === 'win32' ? undefined : await import('koffi').catch(() => undefined);
+  if (koffi === undefined) return undefined;
+  const flock = koffi.load(null).func('int flock(int fd, int operation)') as (fd: number, operation: number) => number;
+  if (flock(fd, LOCK_SH | LOCK_NB) === 0) return 'locked';
+  const code = koffi.errno();
+  if (code === koffi.os.errno.EAGAIN) return 'in use';
+  return { failed: `flock failed with errno ${code}; stop etcd and copy the directory to a local file system` };
+}
+
+/** The lock belongs to the inherited open file, so it outlives flock(1). */
+function lockWithProgram(fd: number): LockResult {
+  const { status, error, stderr } = spawnSync('flock', ['-n', '-s', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
+  if (error !== undefined) return { failed: 'install the flock program (util-linux) or the npm package koffi' };
+  if (status === 0) return 'locked';
+  const message = stderr.toString().trim();
+  return status === 1 && message === '' ? 'in use' : { failed: message || `flock exited with status ${status}` };
+}
+
+/** Sizes and modification times of the files in `folders`. A defragmenting etcd replaces the file that it locks. */
 export function traces(folders: readonly string[]): string {
   const files = folders.flatMap((folder) => fs.readdirSync(folder).map((name) => join(folder, name)));
   return files

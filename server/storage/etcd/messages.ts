@@ -1,5 +1,4 @@
 /** The messages of etcd's write-ahead log and of the head of its snapshot files, as far as Roster reads them. */
-import { ConfState } from '../../../core/raft/messages.ts';
 import {
   AlarmRequest,
   AuthDisableRequest,
@@ -29,6 +28,7 @@ import {
   key,
   message,
   oneof,
+  repeated,
   string,
   sub,
   uint32,
@@ -40,12 +40,7 @@ export const RecordType = { METADATA: 1, ENTRY: 2, STATE: 3, CRC: 4, SNAPSHOT: 5
 
 export const WalRecord = message('walpb.Record', { type: counter(1), crc: uint32(2), data: bytes(3) });
 export const WalMetadata = message('etcdserverpb.Metadata', { NodeID: uint64(1), ClusterID: uint64(2) });
-/** Before etcd 3.5 without `conf_state`. */
-export const WalSnapshot = message('walpb.Snapshot', {
-  index: counter(1),
-  term: counter(2),
-  conf_state: sub(3, () => ConfState),
-});
+export const WalSnapshot = message('walpb.Snapshot', { index: counter(1), term: counter(2) });
 export const WalHardState = message('raftpb.HardState', { term: counter(1), vote: uint64(2), commit: counter(3) });
 
 export const EntryType = { NORMAL: 0, CONF_CHANGE: 1 } as const;
@@ -70,12 +65,6 @@ export const SnapshotEnvelope = message('snappb.snapshot', { crc: uint32(1), dat
 export const SnapshotContent = message('raftpb.Snapshot', {
   /** The store of the v2 API, as JSON. */
   data: bytes(1),
-  metadata: sub(2, () => SnapshotMetadata),
-});
-export const SnapshotMetadata = message('raftpb.SnapshotMetadata', {
-  conf_state: sub(1, () => ConfState),
-  index: counter(2),
-  term: counter(3),
 });
 
 const RequestHeader = message('etcdserverpb.RequestHeader', {
@@ -84,7 +73,7 @@ const RequestHeader = message('etcdserverpb.RequestHeader', {
   auth_revision: counter(3),
 });
 
-/** The content of an entry. Requests that change nothing are left out. */
+/** The requests of an entry that change keys, leases, users or roles. */
 export const RaftRequest = message('etcdserverpb.InternalRaftRequest', {
   put: sub(4, () => PutRequest),
   delete_range: sub(5, () => DeleteRangeRequest),
@@ -92,7 +81,6 @@ export const RaftRequest = message('etcdserverpb.InternalRaftRequest', {
   compaction: sub(7, () => CompactionRequest),
   lease_grant: sub(8, () => LeaseGrantRequest),
   lease_revoke: sub(9, () => LeaseRevokeRequest),
-  alarm: sub(10, () => AlarmRequest),
   lease_checkpoint: sub(11, () => LeaseCheckpointRequest),
   header: sub(100, () => RequestHeader),
   auth_enable: sub(1000, () => AuthEnableRequest),
@@ -109,14 +97,30 @@ export const RaftRequest = message('etcdserverpb.InternalRaftRequest', {
 });
 export type RaftRequest = Decoded<typeof RaftRequest>;
 
+const ClusterVersionSet = message('membershippb.ClusterVersionSetRequest', { ver: string(1) });
+const Attributes = message('membershippb.Attributes', { name: string(1), clientURLs: repeated(string(2)) });
+const MemberAttrSet = message('membershippb.ClusterMemberAttrSetRequest', {
+  member_ID: uint64(1),
+  attributes: sub(2, () => Attributes),
+});
+
+/** The other requests of the same message, which are cheap to decode for every entry. */
+export const ClusterRequest = message('etcdserverpb.InternalRaftRequest.Cluster', {
+  alarm: sub(10, () => AlarmRequest),
+  cluster_version_set: sub(1300, () => ClusterVersionSet),
+  cluster_member_attr_set: sub(1301, () => MemberAttrSet),
+});
+export type ClusterRequest = Decoded<typeof ClusterRequest>;
+
 /** A request of the v2 API, before etcd 3.6. Older versions also publish the names of members with it. */
 export const V2RaftRequest = message('etcdserverpb.Request', {
   ID: uint64(1),
   method: key(2),
-  path: string(3),
-  value: string(4),
+  /** Paths and values need not be UTF-8. */
+  path: key(3),
+  value: key(4),
   dir: bool(5),
-  prev_value: string(6),
+  prev_value: key(6),
   prev_index: uint64(7),
   prev_exist: oneof('exists', bool(8)),
   /** Wall-clock time in nanoseconds; 0 for none. */

@@ -1,14 +1,14 @@
-/**
- * Translates the entries of etcd's log to those of Roster. Permissions are checked again when they are applied, because
- * etcd may have refused a request there, and a refused write has no revision.
- */
+/** Decodes the requests in etcd's log entries, and translates them to Roster's. */
 import { hashSync } from 'bcryptjs';
+import { isReadOnly } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { decode, defaults } from '../../../core/wire/binary.ts';
-import { InternalRequest, type Requester } from '../../../core/wire/stored.ts';
+import type { MessageType } from '../../../core/wire/schema.ts';
+import { InternalRequest } from '../../../core/wire/stored.ts';
 import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
-import { RaftRequest, V2RaftRequest } from './messages.ts';
+import { ClusterRequest, type RaftRequest, V2RaftRequest } from './messages.ts';
+import type { Rule } from './version.ts';
 
 const V2_METHODS: readonly ByteString[] = ['GET', 'PUT', 'POST', 'DELETE', 'QGET', 'SYNC'];
 
@@ -17,56 +17,54 @@ const V2_FIRST_BYTE = 0x08;
 
 /** A request of the v2 API, or undefined if the entry is not one. */
 export function v2RequestOf(data: Uint8Array): V2RaftRequest | undefined {
-  if (data[0] !== V2_FIRST_BYTE) return undefined;
+  const request = data[0] === V2_FIRST_BYTE ? tryDecode(V2RaftRequest, data) : undefined;
+  return request !== undefined && V2_METHODS.includes(request.method) ? request : undefined;
+}
+
+/** For an entry that is not a v2 request. */
+export function clusterRequestOf(data: Uint8Array): ClusterRequest | undefined {
+  return tryDecode(ClusterRequest, data);
+}
+
+/** Whether the replay needs an entry even if the database includes it. */
+export function isClusterRequest(data: Uint8Array): boolean {
+  return v2RequestOf(data) !== undefined || Object.values(clusterRequestOf(data) ?? {}).some(Boolean);
+}
+
+/** Whether a request may change keys, leases, users or roles. */
+export function changesState(request: RaftRequest): boolean {
+  const { header: _, ...kinds } = request;
+  return kinds.txn === undefined ? Object.values(kinds).some(Boolean) : !isReadOnly(kinds.txn);
+}
+
+/** `request` has passed {@link changesState}. */
+export function toRosterRequest(request: RaftRequest, has: (rule: Rule) => boolean): InternalRequest {
+  const { header: _, auth_user_add: user, auth_user_change_password: change, ...same } = request;
+  const all: InternalRequest = { ...defaults(InternalRequest), ...same };
+  if (user !== undefined) {
+    const no_password = user.options?.no_password === true;
+    const password_hash = no_password ? new Uint8Array(0) : hashOf(user, has);
+    all.auth_user_add = { name: user.name, no_password, password_hash };
+  }
+  if (change !== undefined) {
+    all.auth_user_change_password = { name: change.name, no_password: false, password_hash: hashOf(change, has) };
+  }
+  return all;
+}
+
+/** etcd 3.4 writes the password itself to the log. */
+function hashOf(user: { password: string; hashedPassword: string }, has: (rule: Rule) => boolean): Uint8Array {
+  const { password, hashedPassword } = user;
+  const isHashed = hashedPassword !== '' || (password === '' && has('treats an empty password as no password'));
+  return isHashed ? Buffer.from(hashedPassword, 'base64') : Buffer.from(hashSync(password, BCRYPT_COST));
+}
+
+/** v2 and v3 requests give the same field numbers different types. */
+function tryDecode<T extends object>(type: MessageType<T>, data: Uint8Array): T | undefined {
   try {
-    const request = decode(V2RaftRequest, data);
-    return V2_METHODS.includes(request.method) ? request : undefined;
+    return decode(type, data);
   } catch (error) {
-    // The field of the method is a message in other requests.
     if (error instanceof RosterError) return undefined;
     throw error;
   }
-}
-
-/** Returns undefined if the entry changes nothing that Roster keeps. `keysOf`: the keys attached to a lease. */
-export function requestOf(
-  data: Uint8Array,
-  keysOf: (lease: bigint) => readonly ByteString[],
-): InternalRequest | undefined {
-  const request = decode(RaftRequest, data);
-  const {
-    header,
-    alarm,
-    auth_user_add: user,
-    auth_user_change_password: change,
-    lease_revoke: revoke,
-    ...same
-  } = request;
-  const unchecked =
-    request.lease_grant !== undefined ||
-    request.compaction !== undefined ||
-    (revoke !== undefined && keysOf(revoke.ID).length === 0);
-  const requester: Requester = {
-    user: header?.username ?? '',
-    auth_revision: header?.auth_revision ?? 0,
-    // etcd checks nothing when it applies these.
-    internal: unchecked,
-  };
-  const all: InternalRequest = { ...defaults(InternalRequest), ...same, requester };
-  if (revoke !== undefined) all.lease_revoke = revoke;
-  if (alarm !== undefined) all.alarm = { ...alarm, automatic: true };
-  if (user !== undefined) {
-    const no_password = user.options?.no_password === true;
-    all.auth_user_add = { name: user.name, no_password, password_hash: no_password ? new Uint8Array(0) : hashOf(user) };
-  }
-  if (change !== undefined) {
-    all.auth_user_change_password = { name: change.name, no_password: false, password_hash: hashOf(change) };
-  }
-  const kinds = Object.entries(all).filter(([name, value]) => name !== 'requester' && typeof value === 'object');
-  return kinds.length === 0 ? undefined : all;
-}
-
-/** Older versions write the password itself to the log. */
-function hashOf({ password, hashedPassword }: { password: string; hashedPassword: string }): Uint8Array {
-  return hashedPassword === '' ? Buffer.from(hashSync(password, BCRYPT_COST)) : Buffer.from(hashedPassword, 'base64');
 }

@@ -1,34 +1,43 @@
 /**
- * The keys of etcd's v2 API, which had a store of their own until etcd 3.6: read from a snapshot, and changed by the
- * writes in the log as etcd applies them. Comparisons with an index need etcd's own indexes, so the result is only
- * written to Roster at the end.
+ * The store of etcd's v2 API, which was separate from the v3 keys until etcd 3.6: loaded from a snapshot, and changed by
+ * log entries under etcd's rules. Comparisons with an index need etcd's own indexes, so the result is written to Roster
+ * only at the end.
  */
+import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { isUtf8 } from '../../../core/v2/paths.ts';
 import type { V2RaftRequest } from './messages.ts';
+import type { EtcdVersion } from './version.ts';
 import { damaged } from './wal-records.ts';
 
-/** etcd keeps the keys of clients below this node, and its own below `0`. */
+/** etcd keeps client keys under `/1`, cluster data under `/0`, and v2 users under `/2`. */
 const KEYS = '1';
+const READ_ONLY: readonly ByteString[] = ['', '0', KEYS];
 const IN_ORDER_DIGITS = 20;
-const NANOSECONDS_PER_MS = 1_000_000n;
+const NS_PER_MS = 1_000_000n;
+/** Later than any time that fits into etcd's 64 bits. */
+const NEVER = 2n ** 63n;
+/** etcd creates a permanent node if the expiration is before the year 2000, which means that the TTL overflowed. */
+const EXPIRATION_MIN = 946_684_800_000n * NS_PER_MS;
+/** A snapshot is JSON, which has this character in place of each byte that is not UTF-8. */
+const REPLACEMENT = utf8ToByteString('\ufffd');
 
 interface Node {
-  value: string;
+  value: ByteString;
   /** Undefined for a file. */
-  readonly children: Map<string, Node> | undefined;
-  /** Wall-clock time in milliseconds; undefined for never. */
-  expiresMs: number | undefined;
+  readonly children: Map<ByteString, Node> | undefined;
+  /** Wall-clock time in nanoseconds. */
+  expires: bigint;
   modified: number;
 }
 
-/** A file, or an empty directory. */
+/** A file, or a directory that is empty or has a TTL. */
 export interface V2Leaf {
-  readonly path: string;
+  readonly path: ByteString;
   readonly dir: boolean;
-  readonly value: string;
+  readonly value: ByteString;
   readonly expiresMs: number | undefined;
 }
 
-/** The form of a node in a snapshot. */
 interface StoredNode {
   readonly Value?: string;
   readonly ModifiedIndex?: number;
@@ -36,125 +45,172 @@ interface StoredNode {
   readonly Children?: Readonly<Record<string, StoredNode>> | null;
 }
 
-export class V2Store {
-  #root: Node = directory(0);
-  #index = 0;
+interface StoredStore {
+  readonly Root: StoredNode;
+  readonly CurrentIndex: number;
+  readonly WatcherHub?: { EventHistory?: { Queue?: { Events?: ({ node?: { key?: string } } | null)[] } } };
+}
 
-  /** `json`: the data of the snapshot file at `path`. */
-  load(json: Uint8Array, path: string): void {
-    if (json.length === 0) return;
+export class V2Store {
+  /** etcd's index: the number of writes so far. */
+  index = 0;
+  /** Whether clients have written keys, and so may remember an index. */
+  used = false;
+  /** The first entry whose outcome depends on bytes that the snapshot has lost. */
+  uncertainEntry: number | undefined;
+  readonly #version: EtcdVersion;
+  #root = directory(0);
+  #snapshotIndex = 0;
+  #lostNames = false;
+  /** No node expires before this time. Saves a walk through the tree for most SYNC entries. */
+  #nextExpiry = 0n;
+
+  constructor(version: EtcdVersion) {
+    this.#version = version;
+    this.#root.children!.set(KEYS, directory(0));
+  }
+
+  /** `json`: the content of the snapshot file at `path`. */
+  load(json: string, path: string): void {
     try {
-      const store = JSON.parse(Buffer.from(json).toString()) as { Root: StoredNode; CurrentIndex: number };
-      this.#root = nodeFrom(store.Root);
-      this.#index = store.CurrentIndex;
+      const store = JSON.parse(json) as StoredStore;
+      this.#root = this.#nodeFrom(store.Root);
+      this.index = store.CurrentIndex;
+      this.#snapshotIndex = this.index;
+      const events = store.WatcherHub?.EventHistory?.Queue?.Events ?? [];
+      this.used = this.list(KEYS).size > 0 || events.some((event) => event?.node?.key?.startsWith(`/${KEYS}/`));
     } catch (error) {
-      if (!(error instanceof SyntaxError || error instanceof TypeError)) throw error;
-      throw damaged(path, `its keys of the v2 API cannot be read: ${error.message}`);
+      if (!(error instanceof SyntaxError || error instanceof TypeError || error instanceof RangeError)) throw error;
+      throw damaged(path, `its v2 store cannot be read: ${error.message}`);
     }
   }
 
-  /** Applies a write. One that etcd has refused changes nothing here either. */
-  apply(request: V2RaftRequest): void {
-    const { method, path, expiration, time } = request;
-    if (method === 'SYNC') this.#expire(this.#root, Number(time / NANOSECONDS_PER_MS));
-    const parts = path.split('/').filter((part) => part !== '');
-    const expiresMs = expiration === 0n ? undefined : Number(expiration / NANOSECONDS_PER_MS);
-    if (method === 'POST') {
-      const name = String(this.#index + 1).padStart(IN_ORDER_DIGITS, '0');
-      this.#put([...parts, name], request, expiresMs);
-    } else if (method === 'PUT') this.#write(parts, request, expiresMs);
-    else if (method === 'DELETE') this.#delete(parts, request);
+  /** Applies log entry `entry`. Returns false, without a change, if etcd rejects it. */
+  apply(request: V2RaftRequest, entry: number): boolean {
+    const { method, path, time } = request;
+    if (method === 'SYNC' && time >= this.#nextExpiry) {
+      this.#nextExpiry = NEVER;
+      this.#expire(this.#root, time);
+    }
+    if (method !== 'POST' && method !== 'PUT' && method !== 'DELETE') return true;
+    const parts = partsOf(path);
+    if (method === 'POST') parts.push(String(this.index + 1).padStart(IN_ORDER_DIGITS, '0'));
+    if (READ_ONLY.includes(parts.join('/'))) return false;
+    const found = this.#find(parts);
+    if (this.#needsLostBytes(request, found)) this.uncertainEntry ??= entry;
+    let accepted: boolean;
+    if (method === 'DELETE') accepted = this.#delete(parts, found, request);
+    else if (method === 'PUT' && request.prev_exist !== false) accepted = this.#put(parts, found, request, entry);
+    else accepted = found === undefined && this.#create(parts, request.value, request);
+    if (!accepted) return false;
+    this.index++;
+    this.used ||= parts[0] === KEYS;
+    return true;
   }
 
-  /** etcd also notes changes of members here, which count for the index. */
+  /** Counts writes of cluster data, which this class does not store. */
   skip(writes: number): void {
-    this.#index += writes;
+    this.index += writes;
   }
 
-  /** The keys of clients that have not expired at `nowMs`, each before those below it. */
+  /** The names and values in a directory, by its path in etcd's store. */
+  list(path: ByteString): Map<ByteString, ByteString> {
+    return new Map([...(this.#find(partsOf(path))?.children ?? [])].map(([name, { value }]) => [name, value]));
+  }
+
+  /** The client keys that have not expired at `nowMs`, parents first. */
   *leaves(nowMs: number): Generator<V2Leaf, void> {
     const keys = this.#find([KEYS]);
-    if (keys !== undefined) yield* leavesOf(keys, '', nowMs);
+    if (keys !== undefined) yield* leavesOf(keys, '', BigInt(nowMs) * NS_PER_MS);
   }
 
-  #write(parts: readonly string[], request: V2RaftRequest, expiresMs: number | undefined): void {
-    const { prev_exist: exists, prev_value: value, prev_index: index, refresh } = request;
-    const found = this.#find(parts);
-    const compares = value !== '' || index !== 0n;
-    if (exists === false) {
-      if (found === undefined) this.#put(parts, request, expiresMs);
-      return;
-    }
-    if ((exists === true || compares || refresh === true) && found === undefined) return;
-    if (compares && !matches(found!, request)) return;
-    if (found?.children !== undefined) {
-      // Only an update of its time to live changes a directory.
-      if (exists !== true || compares || request.value !== '') return;
-      found.expiresMs = expiresMs;
-      found.modified = ++this.#index;
-      return;
-    }
-    this.#put(parts, refresh === true ? { ...request, value: found!.value } : request, expiresMs);
+  #needsLostBytes({ path, prev_value }: V2RaftRequest, found: Node | undefined): boolean {
+    if (this.#lostNames && !isUtf8(path)) return true;
+    if (found === undefined || found.modified > this.#snapshotIndex) return false;
+    return found.value.includes(REPLACEMENT) && !isUtf8(prev_value);
   }
 
-  #delete(parts: readonly string[], request: V2RaftRequest): void {
-    const { prev_value: value, prev_index: index, dir, recursive } = request;
-    const found = this.#find(parts);
-    const name = parts.at(-1);
-    if (found === undefined || name === undefined) return;
-    if ((value !== '' || index !== 0n) && !matches(found, request)) return;
+  #put(parts: readonly ByteString[], found: Node | undefined, request: V2RaftRequest, entry: number): boolean {
+    const { prev_exist, refresh, expiration } = request;
+    const value = refresh === true ? found?.value : request.value;
+    if (value === undefined) return false;
+    if (prev_exist === undefined && !compares(request)) {
+      return found?.children === undefined && this.#create(parts, value, request);
+    }
+    if (found === undefined || (compares(request) && !matches(found, request))) return false;
+    if (found.children === undefined) found.value = value;
+    else if (request.value !== '' || this.#version.has('rejects a TTL update of a v2 directory', entry)) return false;
+    found.modified = this.index + 1;
+    this.#setExpiry(found, expiration === 0n ? NEVER : expiration);
+    return true;
+  }
+
+  #delete(parts: readonly ByteString[], found: Node | undefined, request: V2RaftRequest): boolean {
+    if (found === undefined || (compares(request) && !matches(found, request))) return false;
     const { children } = found;
-    if (children !== undefined && !recursive && !(dir && children.size === 0)) return;
-    this.#find(parts.slice(0, -1))!.children!.delete(name);
-    this.#index++;
+    if (children !== undefined && !request.recursive && !(request.dir && children.size === 0)) return false;
+    return this.#find(parts.slice(0, -1))!.children!.delete(parts.at(-1)!);
   }
 
-  /** Does nothing if a file is in the way. */
-  #put(parts: readonly string[], { value, dir }: V2RaftRequest, expiresMs: number | undefined): void {
-    let parent = this.#root;
-    const index = this.#index + 1;
-    const name = parts.at(-1);
-    if (name === undefined) return;
-    for (let i = 1; i < parts.length; i++) {
-      const found = this.#find(parts.slice(0, i));
-      if (found !== undefined && found.children === undefined) return;
-    }
+  /** Creates or replaces a node. Returns false if one of its ancestors is a file. */
+  #create(parts: readonly ByteString[], value: ByteString, { dir, expiration }: V2RaftRequest): boolean {
+    const modified = this.index + 1;
+    let siblings = this.#root.children!;
     for (const part of parts.slice(0, -1)) {
-      let next = parent.children!.get(part);
-      if (next === undefined) {
-        next = directory(index);
-        parent.children!.set(part, next);
-      }
-      parent = next;
+      const parent = siblings.get(part) ?? directory(modified);
+      if (parent.children === undefined) return false;
+      siblings.set(part, parent);
+      siblings = parent.children;
     }
-    const node = dir ? directory(index) : { value, children: undefined, expiresMs, modified: index };
-    node.expiresMs = expiresMs;
-    parent.children!.set(name, node);
-    this.#index = index;
+    const node = dir ? directory(modified) : { value, children: undefined, expires: NEVER, modified };
+    if (expiration >= EXPIRATION_MIN) this.#setExpiry(node, expiration);
+    siblings.set(parts.at(-1)!, node);
+    return true;
   }
 
-  #find(parts: readonly string[]): Node | undefined {
+  #setExpiry(node: Node, expires: bigint): void {
+    node.expires = expires;
+    if (expires < this.#nextExpiry) this.#nextExpiry = expires;
+  }
+
+  #find(parts: readonly ByteString[]): Node | undefined {
     let node: Node | undefined = this.#root;
     for (const part of parts) node = node?.children?.get(part);
     return node;
   }
 
-  #expire(node: Node, nowMs: number): void {
+  /** Nodes expire in order of time, one index each. A directory removes its remaining content at no extra index. */
+  #expire(node: Node, cutoff: bigint): void {
     for (const [name, child] of node.children ?? []) {
-      if (isExpired(child, nowMs)) {
+      const expired = child.expires <= cutoff;
+      this.#expire(child, expired ? child.expires : cutoff);
+      if (expired) {
         node.children!.delete(name);
-        this.#index++;
-      } else this.#expire(child, nowMs);
+        this.index++;
+      } else this.#setExpiry(child, child.expires);
     }
+  }
+
+  #nodeFrom({ Value = '', ModifiedIndex = 0, ExpireTime = '', Children }: StoredNode): Node {
+    const children = Children === null || Children === undefined ? undefined : new Map<ByteString, Node>();
+    for (const [name, child] of Object.entries(Children ?? {})) {
+      this.#lostNames ||= name.includes('\ufffd');
+      children!.set(utf8ToByteString(name), this.#nodeFrom(child));
+    }
+    return { value: utf8ToByteString(Value), children, expires: parseTime(ExpireTime), modified: ModifiedIndex };
   }
 }
 
-function directory(modified: number): Node {
-  return { value: '', children: new Map(), expiresMs: undefined, modified };
+function partsOf(path: ByteString): ByteString[] {
+  return path.split('/').filter((part) => part !== '');
 }
 
-function isExpired({ expiresMs }: Node, nowMs: number): boolean {
-  return expiresMs !== undefined && expiresMs <= nowMs;
+function directory(modified: number): Node {
+  return { value: '', children: new Map(), expires: NEVER, modified };
+}
+
+function compares({ prev_value, prev_index }: V2RaftRequest): boolean {
+  return prev_value !== '' || prev_index !== 0n;
 }
 
 function matches(node: Node, { prev_value: value, prev_index: index }: V2RaftRequest): boolean {
@@ -162,24 +218,23 @@ function matches(node: Node, { prev_value: value, prev_index: index }: V2RaftReq
   return (value === '' || node.value === value) && (index === 0n || BigInt(node.modified) === index);
 }
 
-function nodeFrom({ Value = '', ModifiedIndex = 0, ExpireTime = '', Children }: StoredNode): Node {
-  const expires = ExpireTime.startsWith('0001-') ? Number.NaN : Date.parse(ExpireTime);
-  const children =
-    Children === null || Children === undefined
-      ? undefined
-      : new Map(Object.entries(Children).map(([name, child]) => [name, nodeFrom(child)]));
-  return { value: Value, children, expiresMs: Number.isNaN(expires) ? undefined : expires, modified: ModifiedIndex };
+/** Parses RFC 3339 with nanoseconds. Go's zero time means never. */
+function parseTime(text: string): bigint {
+  if (text === '' || text.startsWith('0001-')) return NEVER;
+  const fraction = /\.(\d+)/.exec(text)?.[1] ?? '';
+  return BigInt(Date.parse(text.replace(/\.\d+/, ''))) * NS_PER_MS + BigInt(fraction.padEnd(9, '0'));
 }
 
-function* leavesOf(node: Node, path: string, nowMs: number): Generator<V2Leaf, void> {
+function* leavesOf(node: Node, path: ByteString, now: bigint): Generator<V2Leaf, void> {
   for (const [name, child] of node.children ?? []) {
-    if (isExpired(child, nowMs)) continue;
-    const { children, value, expiresMs } = child;
+    const { children, value, expires } = child;
+    if (expires <= now) continue;
     const below = `${path}/${name}`;
-    // A directory with a time to live takes everything below it along.
-    if (children === undefined || children.size === 0 || expiresMs !== undefined) {
+    const implied = expires === NEVER && [...(children?.values() ?? [])].some((each) => each.expires > now);
+    if (!implied) {
+      const expiresMs = expires === NEVER ? undefined : Number(expires / NS_PER_MS);
       yield { path: below, dir: children !== undefined, value, expiresMs };
     }
-    yield* leavesOf(child, below, nowMs);
+    yield* leavesOf(child, below, now);
   }
 }

@@ -1,15 +1,18 @@
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/client.ts';
+import { runConvertCommand } from '../../../server/programs/convert.ts';
+import { readLogHead } from '../../../server/storage/etcd/log.ts';
 import { type TakeOverOptions, takeOver } from '../../../server/storage/etcd/take-over.ts';
-import { startEtcd, startEtcdCluster } from '../../support/etcd.ts';
+import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterOn } from '../../support/roster.ts';
-import { stateOf } from '../../support/store-state.ts';
+import { authCalls, stateOf } from '../../support/store-state.ts';
 
 /** Directories that etcd leaves in other ways than killed.test.ts, and those that are refused. */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
@@ -25,14 +28,12 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-const options = (dataDir: string, more: Partial<TakeOverOptions> = {}): TakeOverOptions => ({
+const options = (dataDir: string): TakeOverOptions => ({
   dataDir,
   walDir: '',
   forceNewCluster: false,
-  isRunning: async () => false,
   warn() {},
   onRead() {},
-  ...more,
 });
 
 function clientOf(endpoint: string): Client {
@@ -55,12 +56,19 @@ async function roster(dataDir: string, args: readonly string[] = []): Promise<st
   return endpoint;
 }
 
-/** Every file of a directory with its content, except for locks. */
+/** Every file of a directory with a hash of its content, except for locks. */
 function contentOf(path: string): Map<string, string> {
   const files = readdirSync(path, { recursive: true, encoding: 'utf8' }).filter((name) =>
     statSync(join(path, name)).isFile(),
   );
-  return new Map(files.sort().map((name) => [name, readFileSync(join(path, name), 'latin1')]));
+  return new Map(
+    files.sort().map((name) => [
+      name,
+      createHash('sha1')
+        .update(readFileSync(join(path, name)))
+        .digest('hex'),
+    ]),
+  );
 }
 
 describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data directory", () => {
@@ -134,22 +142,43 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     );
   });
 
-  it('of one of three members is refused with the steps, unless a new cluster is forced', {
-    timeout: 120_000,
-  }, async () => {
-    const cluster = await startEtcdCluster(3, binary);
-    ends.push(() => cluster.stop());
-    const [first] = cluster.members;
-    await clientOf(first!.endpoint).put('color', 'blue');
-    for (const member of cluster.members) await member.kill();
-    const { dataDir } = first!;
-    await expect(takeOver(options(dataDir))).rejects.toThrow(
-      /belongs to member m0, one of 3 members .* its last entry is \d+ of term \d+.*--force-new-cluster.*member add/,
+  it('is counted but not changed by a dry run', async () => {
+    const server = await etcd();
+    const client = clientOf(server.endpoint);
+    const { ID } = await client.leaseGrant(600);
+    await client.put('leased', 'value', { lease: ID });
+    await client.put('plain', 'value');
+    await (await authCalls(server.endpoint))('user/add', { name: 'ann', password: 'secret' });
+    await server.kill();
+    const before = contentOf(server.dataDir);
+    const { mtimeMs } = statSync(server.dataDir);
+    vi.stubEnv('TMPDIR', folder);
+    ends.push(() => void vi.unstubAllEnvs());
+    expect(await runConvertCommand([server.dataDir, '--dry-run'], () => {})).toMatch(
+      /^revision +3\n[\s\S]*^requests +\d+ replayed, 0 of them rejected by etcd\nkeys +2 v3, 0 v2\nleases +1\nusers +1, authentication disabled\nroles +0\nDry run/m,
     );
-    const forced = { forceNewCluster: true };
-    await expect(takeOver(options(dataDir, { ...forced, isRunning: async () => true }))).rejects.toThrow('still runs');
-    expect(await takeOver(options(dataDir, forced))).toMatchObject({ revision: 2 });
-    expect((await clientOf(await roster(dataDir)).get('color'))?.mod_revision).toBe(2);
+    expect(contentOf(server.dataDir)).toEqual(before);
+    expect(statSync(server.dataDir).mtimeMs).toBe(mtimeMs);
+    expect(readdirSync(folder)).toEqual([]);
+  });
+
+  it('is read from a received database that the log names, whatever .snap files exist', async () => {
+    const server = await etcd(['--snapshot-count', '10']);
+    const snap = join(server.dataDir, 'member', 'snap');
+    await server.kill('SIGTERM');
+    const outdated = readFileSync(join(snap, 'db'));
+    await server.start();
+    const client = clientOf(server.endpoint);
+    for (let n = 0; n < 50; n++) await client.put(`key${n}`, 'value');
+    await server.kill('SIGTERM');
+    // A follower that has crashed before it replaced its database by the leader's.
+    const { snapshot } = await readLogHead(join(server.dataDir, 'member', 'wal'));
+    const current = readFileSync(join(snap, 'db'));
+    writeFileSync(join(snap, 'db'), outdated);
+    await expect(takeOver(options(server.dataDir))).rejects.toThrow(`the log continues after entry ${snapshot.index}`);
+    writeFileSync(join(snap, `${snapshot.index.toString(16).padStart(16, '0')}.snap.db`), current);
+    writeFileSync(join(snap, '00000000000000ff-000000000000ffff.snap'), 'not in the log');
+    expect(await takeOver(options(server.dataDir))).toMatchObject({ revision: 51, keys: 50 });
   });
 });
 

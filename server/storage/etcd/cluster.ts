@@ -1,0 +1,117 @@
+/**
+ * Rebuilds the state that etcd does not take from its database at startup: before 3.6, the members and the v2 store,
+ * from the last snapshot and the log after it.
+ */
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { rowsOf } from '../snapshot/from-etcd.ts';
+import type { SnapshotFile } from '../snapshot/file.ts';
+import { EtcdMembers } from './conf.ts';
+import type { EntryId } from './log.ts';
+import { EntryType, type WalEntry } from './messages.ts';
+import { clusterRequestOf, v2RequestOf } from './requests.ts';
+import { readV2Snapshot, v2SnapshotPath } from './snap-files.ts';
+import { V2Store } from './v2-store.ts';
+import { EtcdVersion, type ExactVersion } from './version.ts';
+
+const VERSION_PATH = '/0/version';
+const ATTRIBUTES_PATH = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/;
+
+export interface ClusterSource {
+  readonly file: SnapshotFile;
+  /** The directory `member/snap`. */
+  readonly snap: string;
+  readonly snapshot: EntryId;
+  readonly entries: readonly WalEntry[];
+}
+
+export interface EtcdCluster {
+  readonly version: EtcdVersion;
+  readonly members: EtcdMembers;
+  /** Empty for etcd 3.6 and later. */
+  readonly v2: V2Store;
+  /** The v2 requests and membership changes that were replayed, and how many of them etcd rejected. */
+  readonly replayed: number;
+  readonly rejected: number;
+}
+
+export function replayCluster(source: ClusterSource, exact: ExactVersion | undefined): EtcdCluster {
+  const { file, snapshot, entries } = source;
+  const version = new EtcdVersion([clusterVersionOf(source), file.facts.storage_version], exact);
+  const v2 = new V2Store(version);
+  const members = new EtcdMembers();
+  if (!version.hasV2Store) loadFromDatabase(members, file);
+  else if (snapshot.index > 0) {
+    const path = v2SnapshotPath(source.snap, snapshot);
+    v2.load(readV2Snapshot(path), path);
+    loadFromV2(members, v2);
+  }
+  // Since 3.6 the limit is a flag. An extra member only makes the conversion more cautious.
+  const learnersMax = version.hasV2Store ? 1 : Number.POSITIVE_INFINITY;
+  const counts = { replayed: 0, rejected: 0 };
+  const count = (accepted: boolean) => {
+    counts.replayed++;
+    if (!accepted) counts.rejected++;
+  };
+  for (const entry of entries) {
+    if (!version.hasV2Store && entry.index <= file.facts.index) continue;
+    if (entry.type !== EntryType.NORMAL) {
+      const writes = members.change(entry.data, learnersMax);
+      v2.skip(writes);
+      count(writes > 0);
+      continue;
+    }
+    const attributes = attributesIn(entry);
+    const request = v2RequestOf(entry.data);
+    if (attributes !== undefined) {
+      if (!members.current.has(attributes.id)) continue;
+      members.merge(attributes.id, attributes.json);
+      v2.skip(1);
+    } else if (versionIn(entry) !== undefined) v2.skip(1);
+    else if (request !== undefined && version.hasV2Store) count(v2.apply(request, entry.index));
+  }
+  return { version, members, v2, ...counts };
+}
+
+function clusterVersionOf({ entries, file }: ClusterSource): string {
+  const entry = entries.findLast((each) => versionIn(each) !== undefined);
+  if (entry !== undefined) return versionIn(entry)!;
+  return rows(file, 'cluster').get('clusterVersion') ?? '';
+}
+
+function versionIn({ type, data }: WalEntry): string | undefined {
+  if (type !== EntryType.NORMAL) return undefined;
+  const request = v2RequestOf(data);
+  if (request === undefined) return clusterRequestOf(data)?.cluster_version_set?.ver;
+  return request.method === 'PUT' && request.path === VERSION_PATH ? request.value : undefined;
+}
+
+/** The name and client URLs that a member publishes at startup. */
+function attributesIn({ data }: WalEntry): { id: bigint; json: string } | undefined {
+  const request = v2RequestOf(data);
+  if (request !== undefined) {
+    const id = request.method === 'PUT' ? ATTRIBUTES_PATH.exec(request.path)?.[1] : undefined;
+    return id === undefined ? undefined : { id: BigInt(`0x${id}`), json: byteStringToUtf8(request.value) };
+  }
+  const set = clusterRequestOf(data)?.cluster_member_attr_set;
+  return set === undefined ? undefined : { id: set.member_ID, json: JSON.stringify(set.attributes ?? {}) };
+}
+
+function loadFromDatabase(members: EtcdMembers, file: SnapshotFile): void {
+  for (const [id, json] of rows(file, 'members')) members.merge(BigInt(`0x${id}`), json);
+  for (const id of rows(file, 'members_removed').keys()) members.removed.add(BigInt(`0x${id}`));
+}
+
+function loadFromV2(members: EtcdMembers, v2: V2Store): void {
+  for (const id of v2.list('/0/members').keys()) {
+    for (const json of v2.list(`/0/members/${id}`).values()) members.merge(BigInt(`0x${id}`), byteStringToUtf8(json));
+  }
+  for (const id of v2.list('/0/removed_members').keys()) members.removed.add(BigInt(`0x${id}`));
+}
+
+function rows({ database }: SnapshotFile, bucket: string): Map<string, string> {
+  const found = new Map<string, string>();
+  for (const [key, value] of database === undefined ? [] : rowsOf(database, bucket)) {
+    found.set(key, Buffer.from(value).toString());
+  }
+  return found;
+}

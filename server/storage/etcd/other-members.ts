@@ -1,0 +1,81 @@
+/** Decides whether one member of an etcd cluster may start a new cluster. */
+import { connect } from 'node:net';
+import type { Member } from '../../../core/wire/messages.ts';
+import { systemCode } from '../disk/disk-error.ts';
+import { refusal } from './refusal.ts';
+
+const CONNECT_TIMEOUT_MS = 3000;
+
+/** The etcd member that a directory belongs to. */
+export interface EtcdMember {
+  readonly self: Member;
+  /** The other members of its cluster. */
+  readonly others: readonly Member[];
+  /** Whether its cluster has removed it. */
+  readonly removed: boolean;
+  /** Index and term of its last log entry. Raft compares these to find the most complete log. */
+  readonly index: number;
+  readonly term: number;
+}
+
+export interface NewClusterOptions {
+  /** Accepts the directory of one of several members, and makes it the only member. */
+  readonly forceNewCluster: boolean;
+  /** Names or hexadecimal IDs of the members that are not probed. */
+  readonly assumeStopped?: readonly string[];
+}
+
+/** Throws a RosterError unless the member is alone, or a new cluster is forced and all other members are stopped. */
+export async function checkOtherMembers(root: string, member: EtcdMember, options: NewClusterOptions): Promise<void> {
+  const { self, others, index, term, removed } = member;
+  if (others.length === 0 && !removed) return;
+  if (!options.forceNewCluster) {
+    const role = removed ? 'which was removed from its' : `one of ${others.length + 1} members of an`;
+    throw refusal(
+      `${root} belongs to member ${nameOf(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries. Start the one with the highest term, and of these the highest entry, with --force-new-cluster: it becomes the first member of a new cluster. Then add each of the others with \`rosterctl member add\`, and start it with an empty --data-dir and --initial-cluster-state existing`,
+    );
+  }
+  const { assumeStopped = [] } = options;
+  const probed = others.filter(({ name, ID }) => !assumeStopped.some((each) => [name, ID.toString(16)].includes(each)));
+  const problems = await Promise.all(probed.flatMap((other) => other.peerURLs.map((url) => problemWith(other, url))));
+  const found = problems.filter((problem) => problem !== undefined);
+  if (found.length === 0) return;
+  throw refusal(
+    `--force-new-cluster: ${found.join('; ')}. A running member would continue with different data, so stop all members of the old cluster first. If you have verified that a member is stopped, run roster convert with --assume-stopped NAME`,
+  );
+}
+
+/** Only a refused connection shows that a member is stopped. Plain TCP needs no peer certificate. */
+async function problemWith(member: Member, url: string): Promise<string | undefined> {
+  const result = await probe(url);
+  if (result === 'ECONNREFUSED') return undefined;
+  const who = `member ${nameOf(member)} at ${url}`;
+  return result === 'connected' ? `${who} still runs` : `cannot check whether ${who} is stopped (${result})`;
+}
+
+function probe(url: string): Promise<string> {
+  if (!/^https?:/.test(url) || !URL.canParse(url)) return Promise.resolve('not a TCP address');
+  const { protocol, hostname, port } = new URL(url);
+  return new Promise((resolve) => {
+    const socket = connect({
+      host: hostname.replace(/^\[|\]$/g, ''),
+      port: port === '' ? (protocol === 'https:' ? 443 : 80) : Number(port),
+      timeout: CONNECT_TIMEOUT_MS,
+    });
+    const finish = (result: string) => {
+      socket.destroy();
+      resolve(result);
+    };
+    socket.once('connect', () => finish('connected'));
+    socket.once('timeout', () => finish('timeout'));
+    socket.once('error', (error) => {
+      // A host name with several addresses has one error for each.
+      const codes = (error instanceof AggregateError ? error.errors : [error]).map(systemCode);
+      finish(codes.find((code) => code !== 'ECONNREFUSED') ?? 'ECONNREFUSED');
+    });
+  });
+}
+
+function nameOf({ name, ID }: Member): string {
+  return name === '' ? ID.toString(16) : name;
+}

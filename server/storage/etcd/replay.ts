@@ -1,0 +1,121 @@
+/**
+ * Applies the v3 log entries that etcd's database lacks. etcd's rules decide on permissions and alarms; Roster's state
+ * machine makes the checks that both share.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { StateMachine } from '../../../core/apply/state-machine.ts';
+import { keyRange } from '../../../core/auth/ranges.ts';
+import { writeRevision, writeRole } from '../../../core/auth/records.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { decode } from '../../../core/wire/binary.ts';
+import type { AuthRoleGrantPermissionRequest } from '../../../core/wire/messages.ts';
+import type { Requester } from '../../../core/wire/stored.ts';
+import { calledBack } from '../disk/called-back.ts';
+import type { EtcdAlarms } from './alarms.ts';
+import { EntryType, RaftRequest, type WalEntry } from './messages.ts';
+import { isPermitted } from './permissions.ts';
+import { LET_ETCD_APPLY, refusal } from './refusal.ts';
+import { changesState, clusterRequestOf, toRosterRequest, v2RequestOf } from './requests.ts';
+import type { EtcdVersion, Rule } from './version.ts';
+
+/** Limits the memory for changes that are not in the new database yet. */
+const PENDING_WRITES_MAX = 10_000;
+const ENTRIES_PER_TURN = 200;
+
+/** Bypasses Roster's permission checks. */
+export const INTERNAL: Requester = { user: '', auth_revision: 0, internal: true };
+
+export interface ReplayCounts {
+  readonly replayed: number;
+  /** The replayed requests that etcd rejected. */
+  readonly rejected: number;
+}
+
+/** Throws a RosterError if the outcome of an entry is uncertain, or if Roster cannot reproduce it. */
+export async function replayV3(
+  machine: StateMachine,
+  entries: readonly WalEntry[],
+  alarms: EtcdAlarms,
+  version: EtcdVersion,
+): Promise<ReplayCounts> {
+  const counts = { replayed: 0, rejected: 0 };
+  for (const entry of entries) {
+    const { index, term, type, data } = entry;
+    const isV3 = type === EntryType.NORMAL && v2RequestOf(data) === undefined;
+    // Also those that the database includes: etcd 3.4 saves an alarm without advancing the database's index.
+    const alarm = isV3 ? clusterRequestOf(data)?.alarm : undefined;
+    if (alarm !== undefined) alarms.apply(alarm);
+    if (index <= machine.appliedIndex) continue;
+    const request = isV3 ? decodeRequest(entry) : undefined;
+    if (request !== undefined && changesState(request)) {
+      counts.replayed++;
+      if (!apply(machine, request, entry, alarms, (rule) => version.has(rule, index))) counts.rejected++;
+    }
+    if (machine.appliedIndex < index) machine.apply(index, term, undefined);
+    await pause(machine);
+  }
+  return counts;
+}
+
+/** Call after each entry, to bound memory and keep the event loop running. */
+export async function pause(machine: StateMachine): Promise<void> {
+  if (machine.pendingWrites > PENDING_WRITES_MAX) await calledBack((finished) => machine.commit(finished));
+  else if (machine.appliedIndex % ENTRIES_PER_TURN === 0) await nextTurn();
+}
+
+/** Returns whether etcd accepted the request. */
+function apply(
+  machine: StateMachine,
+  request: RaftRequest,
+  { index, term }: WalEntry,
+  alarms: EtcdAlarms,
+  has: (rule: Rule) => boolean,
+): boolean {
+  if (alarms.rejects(request, has)) return false;
+  if (!isPermitted(machine, request, has)) {
+    if (alarms.active.length === 0 || has('checks permissions during an alarm')) return false;
+    // Older versions skip the checks from the moment the alarm is raised until they restart.
+    throw cannotReplay(index, 'etcd may have skipped its permission check because of an alarm; disarm the alarm');
+  }
+  const grant = request.auth_role_grant_permission;
+  if (grant !== undefined) return grantPermission(machine, grant, has);
+  const result = machine.apply(index, term, { ...toRosterRequest(request, has), requester: INTERNAL });
+  // Every error that etcd also returns has a code of its own.
+  if (result instanceof RosterError && result.code === 'Other') throw cannotReplay(index, result.message);
+  return !(result instanceof RosterError);
+}
+
+/** Unlike Roster, etcd replaces only the first permission with the same key, and older versions accept any range. */
+function grantPermission(
+  { auth, backend }: StateMachine,
+  { name, perm }: AuthRoleGrantPermissionRequest,
+  has: (rule: Rule) => boolean,
+): boolean {
+  const role = auth.role(name);
+  if (role === undefined || perm === undefined) return false;
+  const isEmpty = perm.key === '' || keyRange(perm.key, perm.range_end) === undefined;
+  if (isEmpty && has('rejects a permission with an empty key range')) return false;
+  const keyPermission = [...role.keyPermission];
+  const first = keyPermission.findIndex(({ key }) => key === perm.key);
+  if (keyPermission[first]?.range_end === perm.range_end) keyPermission[first] = perm;
+  else keyPermission.splice(keyPermission.findLastIndex(({ key }) => key <= perm.key) + 1, 0, perm);
+  writeRole(backend, { name, keyPermission });
+  writeRevision(backend, auth.revision + 1);
+  auth.restore();
+  return true;
+}
+
+function decodeRequest({ index, data }: WalEntry): RaftRequest {
+  try {
+    return decode(RaftRequest, data);
+  } catch (error) {
+    if (error instanceof RosterError) throw cannotReplay(index, error.message);
+    throw error;
+  }
+}
+
+function cannotReplay(index: number, why: string): RosterError {
+  return refusal(
+    `cannot replay etcd log entry ${index}: ${why}. To let etcd apply the entry itself, ${LET_ETCD_APPLY}`,
+  );
+}

@@ -1,0 +1,111 @@
+import { renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { runConvertCommand } from '../../../server/programs/convert.ts';
+import { startNode } from '../../../server/programs/embedded/embedded.ts';
+import { runRecoverCommand } from '../../../server/programs/recover.ts';
+import { readLogHead } from '../../../server/storage/etcd/log.ts';
+import { startEtcd, startEtcdCluster } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { v3 } from './http-api.ts';
+
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+
+const ends: (() => Promise<void> | void)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+const convert = (...args: string[]) => runConvertCommand(args, () => {});
+
+/** An etcd without a leader does not answer clients. The read fails if it overlaps a write. */
+function termOf(dataDir: string): Promise<number> {
+  return readLogHead(join(dataDir, 'member', 'wal')).then(
+    ({ highestTerm }) => highestTerm,
+    () => 0,
+  );
+}
+
+async function keysOn(endpoint: string): Promise<string[]> {
+  const { body } = await v3(endpoint, 'kv/range', { key: btoa('k'), range_end: btoa('l') });
+  return (body.kvs ?? []).map(({ key }: { key: string }) => atob(key));
+}
+
+describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
+  it('loses no acknowledged write if a member was isolated', async () => {
+    const cluster = await startEtcdCluster(3, binary, [
+      '--pre-vote=false',
+      '--heartbeat-interval=50',
+      '--election-timeout=500',
+    ]);
+    ends.push(() => cluster.stop());
+    const [isolated, ...majority] = cluster.members;
+    const acknowledged: string[] = [];
+    const put = async (key: string) => {
+      await expect.poll(async () => (await v3(majority[0]!.endpoint, 'kv/put', { key: btoa(key) })).ok).toBe(true);
+      acknowledged.push(key);
+    };
+    await put('k');
+    await isolated!.kill();
+    for (let n = 0; n < 10; n++) await put(`k${n}`);
+    for (const member of majority) await member.kill();
+    const members = cluster.members.map(({ dataDir }, i) => ({
+      name: `m${i}`,
+      dataDir,
+      peerUrl: cluster.peerUrls[i]!,
+    }));
+    const lastEntryOf = async (dataDir: string) => {
+      const message = await convert(dataDir).catch(String);
+      const [, index, term] = /one of 3 members .* its last entry is (\d+) of term (\d+)/.exec(message) ?? [];
+      expect(term, message).toBeDefined();
+      return { index: Number(index), term: Number(term) };
+    };
+    const majorityTerm = (await lastEntryOf(majority[0]!.dataDir)).term;
+
+    // Alone, the member never becomes healthy, and each failed election raises its term.
+    const alone = isolated!.start().catch(() => {});
+    await expect.poll(() => termOf(isolated!.dataDir), { interval: 500 }).toBeGreaterThan(majorityTerm + 2);
+    const running = /--force-new-cluster: member m0 at \S+ still runs/;
+    await expect(convert(majority[0]!.dataDir, '--force-new-cluster')).rejects.toThrow(running);
+    const forced = { dataDir: majority[0]!.dataDir, flags: { 'force-new-cluster': true } };
+    await expect(startNode(forced)).rejects.toThrow(running);
+
+    // The steps of docs/etcd-directory.md.
+    await isolated!.kill();
+    await alone;
+    const ranked = [];
+    for (const member of members) ranked.push({ ...member, ...(await lastEntryOf(member.dataDir)) });
+    ranked.sort((a, b) => b.term - a.term || b.index - a.index);
+    await convert(ranked[0]!.dataDir, '--force-new-cluster');
+    const joined: string[] = [];
+    const endpoints: string[] = [];
+    for (const { name, dataDir, peerUrl } of ranked) {
+      joined.push(`${name}=${peerUrl}`);
+      const [first] = endpoints;
+      if (first !== undefined) {
+        await expect.poll(async () => (await v3(first, 'cluster/member/add', { peerURLs: [peerUrl] })).ok).toBe(true);
+        renameSync(dataDir, `${dataDir}.before`);
+      }
+      const peers = { 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl };
+      const state = { 'initial-cluster': joined.join(','), 'initial-cluster-state': 'existing' };
+      const node = await startNode({ dataDir, flags: { name, ...peers, ...state } });
+      ends.push(() => node.stop());
+      endpoints.push(node.endpoint);
+    }
+    for (const endpoint of endpoints) await expect.poll(() => keysOn(endpoint)).toEqual(acknowledged);
+  });
+
+  it('stops if it cannot check another member, unless that member is declared stopped', async () => {
+    const etcd = await startEtcd(binary);
+    ends.push(() => etcd.stop());
+    const added = await v3(etcd.endpoint, 'cluster/member/add', { peerURLs: ['unix://other:2380'], isLearner: true });
+    const id = BigInt(added.body.member.ID).toString(16);
+    await etcd.kill();
+    await expect(convert(etcd.dataDir, '--force-new-cluster')).rejects.toThrow(
+      `cannot check whether member ${id} at unix://other:2380 is stopped`,
+    );
+    const report = await convert(etcd.dataDir, '--force-new-cluster', '--assume-stopped', id);
+    const [lastEntry] = /^last entry \d+ of term \d+$/m.exec(report)!;
+    expect(await runRecoverCommand(['--data-dir', etcd.dataDir])).toContain(lastEntry);
+  });
+});

@@ -1,0 +1,156 @@
+import { execFileSync } from 'node:child_process';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/client.ts';
+import { Prng } from '../../../core/util/prng.ts';
+import { startNode } from '../../../server/programs/embedded/embedded.ts';
+import { takeOver } from '../../../server/storage/etcd/take-over.ts';
+import { parseVersion } from '../../../server/storage/etcd/version.ts';
+import { startEtcd } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { login, type V2Node, v2, v2Nodes, v3 } from './http-api.ts';
+import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './random-requests.ts';
+
+/**
+ * Sends random requests to etcd, stops it, converts its directory, and compares what clients see before and after.
+ * `ROSTER_ETCD` names another etcd; CONTRIBUTING.md has the other environment variables.
+ */
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const FIRST_SEED = Number(process.env.ROSTER_CONVERT_SEED ?? 1);
+const SEEDS = Number(process.env.ROSTER_CONVERT_SEEDS ?? 6);
+const STEPS = Number(process.env.ROSTER_CONVERT_STEPS ?? 150);
+
+const ends: (() => Promise<void> | void)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+/** What v3 clients see of the keys that they wrote, with the history after `compacted` and up to `revision`. */
+async function observeV3(endpoint: string, token: string, compacted: number, revision: number) {
+  const ask = async (path: string, request: object = {}) => {
+    const { ok, body } = await v3(endpoint, path, request, token);
+    const { header: _, ...rest } = body;
+    return ok ? rest : String(body.message);
+  };
+  const each = async (names: readonly string[] | undefined, read: (name: string) => Promise<unknown>) =>
+    Object.fromEntries(await Promise.all((names ?? []).map(async (name) => [name, await read(name)] as const)));
+  const keys = { key: btoa('k'), range_end: btoa('l') };
+  const leases: Record<string, unknown> = {};
+  for (const { ID } of (await ask('lease/leases')).leases ?? []) {
+    const { grantedTTL, keys: attached = [] } = await ask('lease/timetolive', { ID, keys: true });
+    // The other leases are the TTLs of v2 keys.
+    if (attached.every((key: string) => atob(key).startsWith('k'))) leases[ID] = [grantedTTL, attached.sort()];
+  }
+  const logins: string[] = [];
+  for (const user of token === '' ? [] : USERS) {
+    for (const password of PASSWORDS) if (await login(endpoint, user, password)) logins.push(`${user}:${password}`);
+  }
+  return {
+    pairs: await ask('kv/range', keys),
+    oldest: await ask('kv/range', { ...keys, revision: Math.max(1, compacted) }),
+    beforeOldest: await ask('kv/range', { ...keys, revision: Math.max(1, compacted - 1) }),
+    history: await history(endpoint, token, Math.max(1, compacted) + 1, revision),
+    leases,
+    users: await each((await ask('auth/user/list')).users, (name) => ask('auth/user/get', { name })),
+    // Since 3.5, etcd and Roster report a fixed permission for the role root.
+    roles: await each(
+      (await ask('auth/role/list')).roles,
+      async (role) => role === 'root' || ask('auth/role/get', { role }),
+    ),
+    anonymous: (await v3(endpoint, 'kv/range', keys)).ok,
+    logins,
+  };
+}
+
+async function history(endpoint: string, token: string, from: number, to: number): Promise<string[]> {
+  const events: string[] = [];
+  if (from > to) return events;
+  const user = token === '' ? {} : { user: 'root', password: ROOT_PASSWORD };
+  const client = new Client({ endpoints: [endpoint], timeoutMs: 60_000, ...user });
+  ends.push(() => client.close());
+  for await (const item of client.watch('k', { prefix: true, start_revision: from })) {
+    expect(item.kind).not.toBe('compacted');
+    if (item.kind !== 'events') continue;
+    for (const { type, kv } of item.events) {
+      events.push(`${kv.mod_revision} ${type} ${kv.key}=${Buffer.from(kv.value).toString('hex')} ${kv.lease}`);
+    }
+    if (item.revision >= to) break;
+  }
+  client.close();
+  return events;
+}
+
+async function observeV2(endpoint: string, token: string): Promise<V2Node[]> {
+  return [...(await v2Nodes(endpoint, '/', token)), ...(await v2Nodes(endpoint, HIDDEN, token))];
+}
+
+/** Indexes change in the conversion, and an expiration is rounded up to a whole second from then. */
+function expectSameNodes(actual: readonly V2Node[], expected: readonly V2Node[]): void {
+  const content = ({ key, value, dir, expiration }: V2Node) => ({ key, value, dir, expires: expiration !== undefined });
+  expect(actual.map(content)).toEqual(expected.map(content));
+  for (const [i, { expiration }] of expected.entries()) {
+    if (expiration === undefined) continue;
+    const laterMs = Date.parse(actual[i]!.expiration!) - Date.parse(expiration);
+    expect(laterMs >= 0 && laterMs <= 1000, `expires ${laterMs} ms later`).toBe(true);
+  }
+}
+
+describe.skipIf(binary === undefined)('a converted directory serves what etcd served', () => {
+  it.each(Array.from({ length: SEEDS }, (_, i) => FIRST_SEED + i))('seed %i', async (seed) => {
+    const etcdVersion = parseVersion(/Version: (\S+)/.exec(execFileSync(binary!, ['--version']).toString())![1]!)!;
+    const hasV2 = etcdVersion.minor < 6;
+    const random = new Prng(seed);
+    const signal = seed % 3 === 0 ? 'SIGTERM' : 'SIGKILL';
+    const etcd = await startEtcd(binary, [
+      ...['--bcrypt-cost=4', '--heartbeat-interval=10', '--election-timeout=100', '--strict-reconfig-check=false'],
+      // Leaves as many entries as possible to the replay.
+      '--backend-batch-interval=1h',
+      `--snapshot-count=${seed % 2 === 0 ? 20 + random.int(80) : 100_000}`,
+      ...(hasV2 ? ['--enable-v2'] : []),
+    ]);
+    ends.push(() => etcd.stop());
+    const withV2 = hasV2 && seed % 5 !== 0;
+    const requests = new RandomRequests(etcd.endpoint, random, withV2);
+    await requests.run(STEPS);
+
+    const { root, compacted, usedV2 } = requests;
+    const { header, members } = (await v3(etcd.endpoint, 'cluster/member/list', {}, root)).body;
+    const others = (members as { ID: string }[])
+      .map(({ ID }) => BigInt(ID))
+      .filter((id) => id !== BigInt(header.member_id));
+    const revision = Number((await v3(etcd.endpoint, 'kv/range', { key: btoa('k') }, root)).body.header.revision);
+    const expected = await observeV3(etcd.endpoint, root, compacted, revision);
+    const expectedNodes = withV2 ? await observeV2(etcd.endpoint, '') : [{ dir: true }];
+    const v2Index = usedV2 ? (await v2(etcd.endpoint, 'GET', 'keys/')).index : 0;
+    await etcd.kill(signal);
+
+    const options = {
+      dataDir: etcd.dataDir,
+      walDir: '',
+      forceNewCluster: others.length > 0,
+      assumeStopped: others.map((id) => id.toString(16)),
+      warn() {},
+      onRead() {},
+    };
+    const taken = await takeOver(options).catch((error: Error) => {
+      expect(error.message).toContain('--etcd-version');
+      return takeOver({ ...options, etcdVersion });
+    });
+    const foundOthers = taken!.member.others.map(({ ID }) => ID);
+    // Since 3.6, the directory does not tell whether --max-learners has rejected a learner.
+    expect(hasV2 ? foundOthers : foundOthers.filter((id) => others.includes(id))).toEqual(others);
+    expect(taken!.identity.memberId).toBe(BigInt(header.member_id));
+    if (others.length === 0) expect(taken!.identity.clusterId).toBe(BigInt(header.cluster_id));
+    expect(taken).toMatchObject({
+      keys: Number(expected.pairs.count ?? 0),
+      leases: Object.keys(expected.leases).length,
+    });
+
+    const roster = await startNode({ dataDir: etcd.dataDir, flags: { 'bcrypt-cost': 4 } });
+    ends.push(() => roster.stop());
+    const token = root === '' ? '' : await login(roster.endpoint, 'root', ROOT_PASSWORD);
+    expect(await observeV3(roster.endpoint, token, compacted, revision)).toEqual(expected);
+    expectSameNodes(await observeV2(roster.endpoint, token), expectedNodes);
+    const next = Number((await v3(roster.endpoint, 'kv/put', { key: btoa('next') }, token)).body.header.revision);
+    expect(next).toBe(Math.max(revision, v2Index) + taken!.v2Keys + 1);
+  });
+});

@@ -1,0 +1,57 @@
+/** The v2 API and the JSON gateway of etcd or Roster. */
+
+export interface Answer {
+  readonly ok: boolean;
+  // biome-ignore lint/suspicious/noExplicitAny: the JSON of any RPC
+  readonly body: any;
+}
+
+export interface V2Node {
+  readonly key?: string;
+  readonly value?: string;
+  readonly dir?: boolean;
+  readonly expiration?: string;
+  readonly modifiedIndex?: number;
+  readonly nodes?: readonly V2Node[];
+}
+
+const TIMEOUT_MS = 60_000;
+
+export async function v3(endpoint: string, path: string, body: object = {}, token = ''): Promise<Answer> {
+  const response = await fetch(`http://${endpoint}/v3/${path}`, {
+    method: 'POST',
+    body: JSON.stringify(body),
+    headers: token === '' ? {} : { Authorization: token },
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+  return { ok: response.ok, body: await response.json() };
+}
+
+/** `path` starts after `/v2/`, and has the URL-encoded parameters. */
+export async function v2(
+  endpoint: string,
+  method: string,
+  path: string,
+  token = '',
+): Promise<Answer & { index: number }> {
+  const response = await fetch(`http://${endpoint}/v2/${path}`, {
+    method,
+    headers: token === '' ? {} : { Authorization: token },
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+  const text = await response.text();
+  const body: unknown = text.startsWith('{') ? JSON.parse(text) : {};
+  return { ok: response.ok, body, index: Number(response.headers.get('X-Etcd-Index')) };
+}
+
+/** All nodes under the v2 key `path`, and the node itself. Empty if it does not exist. */
+export async function v2Nodes(endpoint: string, path: string, token = ''): Promise<V2Node[]> {
+  const flatten = ({ nodes = [], ...node }: V2Node): V2Node[] => [node, ...nodes.flatMap(flatten)];
+  const { ok, body } = await v2(endpoint, 'GET', `keys${path}?recursive=true&sorted=true`, token);
+  return ok ? flatten(body.node) : [];
+}
+
+/** Returns '' if the login fails. */
+export async function login(endpoint: string, name: string, password: string): Promise<string> {
+  return (await v3(endpoint, 'auth/authenticate', { name, password })).body.token ?? '';
+}

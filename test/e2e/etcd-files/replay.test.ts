@@ -1,0 +1,188 @@
+import { afterEach, describe, expect, it, type TestContext } from 'vitest';
+import { runConvertCommand } from '../../../server/programs/convert.ts';
+import { startNode } from '../../../server/programs/embedded/embedded.ts';
+import { type RunningEtcd, startEtcd } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { login, v2, v2Nodes, v3 } from './http-api.ts';
+
+/** Single requests that the conversion must reproduce, or stop at. differential.test.ts sends random ones. */
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+
+const ends: (() => Promise<void> | void)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+/** Its database stays behind the log, so that a kill leaves the requests to the replay. */
+async function etcd(args: readonly string[] = []): Promise<RunningEtcd & { version: string }> {
+  const server = await startEtcd(binary, ['--backend-batch-interval=1h', '--bcrypt-cost=4', ...args]);
+  ends.push(() => server.stop());
+  return { ...server, version: (await v3(server.endpoint, 'maintenance/status')).body.version };
+}
+
+async function etcdWithV2(context: TestContext, args: readonly string[] = []) {
+  const server = await etcd(['--enable-v2', ...args]).catch(() => undefined);
+  return server ?? context.skip('this etcd has no v2 API');
+}
+
+async function convert(server: RunningEtcd, ...flags: string[]): Promise<string> {
+  await server.kill();
+  return runConvertCommand([server.dataDir, ...flags], () => {});
+}
+
+async function serve({ dataDir }: RunningEtcd): Promise<string> {
+  const node = await startNode({ dataDir });
+  ends.push(() => node.stop());
+  return node.endpoint;
+}
+
+async function v2Content(endpoint: string): Promise<string[]> {
+  return (await v2Nodes(endpoint, '/')).map(
+    ({ key, value, expiration }) => `${key}=${value} ${expiration !== undefined}`,
+  );
+}
+
+/** Enables authentication. Returns the tokens of root, and of a user without permissions. */
+async function enableAuth(endpoint: string): Promise<{ root: string; ann: string }> {
+  for (const name of ['root', 'ann']) await v3(endpoint, 'auth/user/add', { name, password: 'secret' });
+  await v3(endpoint, 'auth/user/grant', { user: 'root', role: 'root' });
+  await v3(endpoint, 'auth/enable');
+  return { root: await login(endpoint, 'root', 'secret'), ann: await login(endpoint, 'ann', 'secret') };
+}
+
+describe.skipIf(binary === undefined)('converting v2 data', () => {
+  it('keeps the writes that etcd accepted, and only those', async (context) => {
+    const server = await etcdWithV2(context);
+    const { endpoint } = server;
+    await v2(endpoint, 'PUT', 'keys/db/host?value=db1');
+    expect((await v2(endpoint, 'DELETE', 'keys/?recursive=true')).ok).toBe(false);
+    const { peerURLs } = (await v3(endpoint, 'cluster/member/list')).body.members[0];
+    expect((await v3(endpoint, 'cluster/member/add', { peerURLs })).ok).toBe(false);
+    // Accepted by 3.4, rejected by 3.5.
+    await v2(endpoint, 'PUT', 'keys/db?dir=true&prevExist=true&ttl=1000');
+    const { index } = await v2(endpoint, 'PUT', 'keys/city?value=K%F6ln');
+    await v2(endpoint, 'POST', 'keys/queue?value=first');
+    expect((await v2(endpoint, 'PUT', `keys/city?value=D%FCren&prevIndex=${index}`)).ok).toBe(true);
+    const expected = await v2Content(endpoint);
+    expect(await convert(server)).toMatch(/replayed, [23] of them rejected/);
+    const roster = await serve(server);
+    expect(await v2Content(roster)).toEqual(expected);
+    expect((await v3(roster, 'kv/range', { key: btoa('/city') })).body.kvs[0].value).toBe(btoa('D\xfcren'));
+  });
+
+  it('continues above the v2 index and keeps the v3 history', async (context) => {
+    const server = await etcdWithV2(context);
+    for (const value of ['old', 'new']) await v3(server.endpoint, 'kv/put', { key: btoa('k'), value: btoa(value) });
+    for (let n = 0; n < 50; n++) await v2(server.endpoint, 'PUT', `keys/counter?value=${n}`);
+    const { index } = await v2(server.endpoint, 'POST', 'keys/queue?value=first');
+    await convert(server);
+    const roster = await serve(server);
+    await v2(roster, 'POST', 'keys/queue?value=second');
+    expect((await v2Nodes(roster, '/queue')).map(({ value }) => value)).toEqual([undefined, 'first', 'second']);
+    await v2(roster, 'PUT', 'keys/news?value=heard');
+    expect((await v2(roster, 'GET', `keys/news?wait=true&waitIndex=${index + 1}`)).body.node.value).toBe('heard');
+    expect((await v3(roster, 'kv/range', { key: btoa('k'), revision: 2 })).body.kvs[0].value).toBe(btoa('old'));
+  });
+
+  it('continues above the v2 index when all v2 keys were deleted before the last snapshot', async (context) => {
+    const server = await etcdWithV2(context, ['--snapshot-count=5']);
+    for (let n = 0; n < 50; n++) await v2(server.endpoint, 'PUT', `keys/counter?value=${n}`);
+    const { index } = await v2(server.endpoint, 'DELETE', 'keys/counter');
+    for (let n = 0; n < 20; n++) await v3(server.endpoint, 'kv/put', { key: btoa('k') });
+    await convert(server);
+    expect((await v2(await serve(server), 'PUT', 'keys/counter?value=0')).index).toBe(index + 1);
+  });
+
+  it('stops at v2 users unless they are dropped', async (context) => {
+    const server = await etcdWithV2(context);
+    await v2(server.endpoint, 'PUT', 'keys/password?value=secret');
+    const user = await fetch(`http://${server.endpoint}/v2/auth/users/root`, {
+      method: 'PUT',
+      headers: { 'Content-Type': 'application/json' },
+      body: JSON.stringify({ user: 'root', password: 'secret' }),
+    });
+    expect(await user.json()).toMatchObject({ user: 'root' });
+    expect((await v2(server.endpoint, 'PUT', 'auth/enable')).ok).toBe(true);
+    await expect(convert(server)).rejects.toThrow(
+      /v2 API users \(root\) and v2 authentication is enabled.*--drop-v2-auth/,
+    );
+    await expect(serve(server)).rejects.toThrow('--drop-v2-auth');
+    expect(await convert(server, '--drop-v2-auth')).toMatch(/^keys +0 v3, 1 v2$/m);
+  });
+
+  it('stops at v2 keys that Roster cannot hold unless they are dropped', async (context) => {
+    const server = await etcdWithV2(context);
+    for (const key of ['/same', '/differs']) await v3(server.endpoint, 'kv/put', { key: btoa(key), value: btoa('v3') });
+    for (const key of ['same?value=v3', 'differs?value=v2', 'K%F6ln?value=v2', 'free?value=v2']) {
+      await v2(server.endpoint, 'PUT', `keys/${key}`);
+    }
+    await expect(convert(server)).rejects.toThrow(/: \/differs, \/K\ufffdln\. .*--drop-v2-conflicts/);
+    expect(await convert(server, '--drop-v2-keys', '--dry-run')).toMatch(/^keys +2 v3, 0 v2$/m);
+    await convert(server, '--drop-v2-conflicts');
+    expect((await v2Content(await serve(server))).slice(1)).toEqual([
+      '/differs=v3 false',
+      '/free=v2 false',
+      '/same=v3 false',
+    ]);
+  });
+
+  it('stops at a comparison with bytes that the snapshot has lost', async (context) => {
+    const server = await etcdWithV2(context, ['--snapshot-count=30']);
+    await v2(server.endpoint, 'PUT', 'keys/city?value=K%F6ln');
+    for (let n = 0; n < 35; n++) await v2(server.endpoint, 'PUT', `keys/counter?value=${n}`);
+    expect((await v2(server.endpoint, 'PUT', 'keys/city?value=Bonn&prevValue=K%F6ln')).ok).toBe(true);
+    await server.kill('SIGTERM');
+    await expect(convert(server)).rejects.toThrow("etcd's snapshot has lost those bytes");
+  });
+
+  it('imports v2 keys during a NOSPACE alarm', async (context) => {
+    const server = await etcdWithV2(context);
+    const memberID = (await v3(server.endpoint, 'maintenance/status')).body.header.member_id;
+    await v2(server.endpoint, 'PUT', 'keys/color?value=blue');
+    await v3(server.endpoint, 'maintenance/alarm', { action: 'ACTIVATE', alarm: 'NOSPACE', memberID });
+    expect(await convert(server)).toMatch(/^keys +0 v3, 1 v2$/m);
+  });
+});
+
+describe.skipIf(binary === undefined)('replaying v3 requests', () => {
+  it('asks for the exact etcd version if it decides a permission check', async (context) => {
+    const server = await etcd();
+    if (!/^3\.[456]\./.test(server.version)) context.skip('every patch version has the check');
+    const { ann } = await enableAuth(server.endpoint);
+    const txn = { success: [{ request_txn: { success: [{ request_put: { key: btoa('k') } }] } }] };
+    const { ok } = await v3(server.endpoint, 'kv/txn', txn, ann);
+    await expect(convert(server)).rejects.toThrow(/checks permissions in nested transactions.*--etcd-version/);
+    await expect(convert(server, '--etcd-version', '3.9.0')).rejects.toThrow('--etcd-version names etcd 3.9, but');
+    const patched = server.version.replace(/\d+$/, '99');
+    expect(await convert(server, '--etcd-version', patched, '--dry-run')).toMatch(/^keys +0 v3/m);
+    expect(await convert(server, '--etcd-version', server.version)).toMatch(ok ? /^keys +1 v3/m : /^keys +0 v3/m);
+  });
+
+  it('stops at a request that etcd may not have checked because of an alarm', async (context) => {
+    const server = await etcd();
+    if (!/^3\.[45]\./.test(server.version)) context.skip('this etcd checks permissions during an alarm');
+    const { root, ann } = await enableAuth(server.endpoint);
+    const memberID = (await v3(server.endpoint, 'maintenance/status', {}, root)).body.header.member_id;
+    await v3(server.endpoint, 'maintenance/alarm', { action: 'ACTIVATE', alarm: 'NOSPACE', memberID }, root);
+    await v3(server.endpoint, 'kv/deleterange', { key: btoa('k') }, ann);
+    await expect(convert(server)).rejects.toThrow(/^cannot replay etcd log entry \d+: .* because of an alarm/);
+  });
+
+  it('stops at a request that only etcd accepts', async () => {
+    const server = await etcd();
+    expect((await v3(server.endpoint, 'auth/role/add', { name: 'r'.repeat(1025) })).ok).toBe(true);
+    await expect(convert(server)).rejects.toThrow(/^cannot replay etcd log entry \d+: .*longer than 1024 bytes/);
+  });
+
+  it('stops at a permission that would grant more than in etcd', async (context) => {
+    const server = await etcd();
+    const { endpoint } = server;
+    await v3(endpoint, 'auth/role/add', { name: 'all' });
+    const granted = await v3(endpoint, 'auth/role/grant', { name: 'all', perm: { range_end: btoa('\0') } });
+    if (!granted.ok) context.skip('this etcd rejects an empty start key');
+    const { root, ann } = await enableAuth(endpoint);
+    await v3(endpoint, 'auth/user/grant', { user: 'ann', role: 'all' }, root);
+    expect((await v3(endpoint, 'kv/range', { key: btoa('k') }, ann)).body.message).toContain('permission denied');
+    await expect(convert(server)).rejects.toThrow('role all has a permission with an empty start key');
+  });
+});
