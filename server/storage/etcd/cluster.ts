@@ -2,6 +2,7 @@
  * Rebuilds the state that etcd does not take from its database at startup: before 3.6, the members and the v2 store,
  * from the last snapshot and the log after it.
  */
+import fs from 'node:fs';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { rowsOf } from '../snapshot/from-etcd.ts';
 import type { SnapshotFile } from '../snapshot/file.ts';
@@ -36,12 +37,15 @@ export interface EtcdCluster {
 
 export function replayCluster(source: ClusterSource, exact: ExactVersion | undefined): EtcdCluster {
   const { file, snapshot, entries } = source;
-  const version = new EtcdVersion([clusterVersionOf(source), file.facts.storage_version], exact);
+  const version = new EtcdVersion(clusterVersionOf(source), exact);
   const v2 = new V2Store(version);
   const members = new EtcdMembers();
-  if (!version.hasV2Store) loadFromDatabase(members, file);
+  const path = v2SnapshotPath(source.snap, snapshot);
+  // `etcdctl snapshot restore` of 3.4 leaves the old members in the database, whichever version wrote it.
+  const mayBeRestored = file.facts.index === snapshot.index && fs.existsSync(path);
+  const fromDatabase = !version.hasV2Store && !mayBeRestored;
+  if (fromDatabase) loadFromDatabase(members, file);
   else if (snapshot.index > 0) {
-    const path = v2SnapshotPath(source.snap, snapshot);
     v2.load(readV2Snapshot(path), path);
     loadFromV2(members, v2);
   }
@@ -53,7 +57,7 @@ export function replayCluster(source: ClusterSource, exact: ExactVersion | undef
     if (!accepted) counts.rejected++;
   };
   for (const entry of entries) {
-    if (!version.hasV2Store && entry.index <= file.facts.index) continue;
+    if (fromDatabase && entry.index <= file.facts.index) continue;
     if (entry.type !== EntryType.NORMAL) {
       const writes = members.change(entry.data, learnersMax);
       v2.skip(writes);
@@ -75,7 +79,7 @@ export function replayCluster(source: ClusterSource, exact: ExactVersion | undef
 function clusterVersionOf({ entries, file }: ClusterSource): string {
   const entry = entries.findLast((each) => versionIn(each) !== undefined);
   if (entry !== undefined) return versionIn(entry)!;
-  return rows(file, 'cluster').get('clusterVersion') ?? '';
+  return rows(file, 'cluster').get('clusterVersion') ?? file.facts.storage_version;
 }
 
 function versionIn({ type, data }: WalEntry): string | undefined {

@@ -39,9 +39,9 @@ export class EtcdVersion {
   readonly #minor: number;
   readonly #exact: ExactVersion | undefined;
 
-  /** `recorded`: the cluster and storage versions in the directory. `exact`: see --etcd-version. */
-  constructor(recorded: readonly string[], exact: ExactVersion | undefined) {
-    this.#minor = Math.max(0, ...recorded.map((text) => parseVersion(text)?.minor ?? 0));
+  /** `recorded`: the cluster version in the directory. `exact`: see --etcd-version. */
+  constructor(recorded: string, exact: ExactVersion | undefined) {
+    this.#minor = parseVersion(recorded)?.minor ?? 0;
     this.#exact = exact;
     if (exact === undefined || this.#minor < OLDEST_MINOR) return;
     // During a rolling upgrade, a member is one minor version ahead of its cluster.

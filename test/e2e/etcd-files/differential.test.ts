@@ -7,7 +7,7 @@ import { takeOver } from '../../../server/storage/etcd/take-over.ts';
 import { parseVersion } from '../../../server/storage/etcd/version.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { login, type V2Node, v2, v2Nodes, v3 } from './http-api.ts';
+import { login, recordedVersion, type V2Node, v2, v2Nodes, v3 } from './http-api.ts';
 import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './random-requests.ts';
 
 /**
@@ -108,6 +108,7 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
       ...(hasV2 ? ['--enable-v2'] : []),
     ]);
     ends.push(() => etcd.stop());
+    await recordedVersion(etcd.endpoint);
     const withV2 = hasV2 && seed % 5 !== 0;
     const requests = new RandomRequests(etcd.endpoint, random, withV2);
     await requests.run(STEPS);

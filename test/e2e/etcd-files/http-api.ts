@@ -1,4 +1,5 @@
 /** The v2 API and the JSON gateway of etcd or Roster. */
+import { expect } from 'vitest';
 
 export interface Answer {
   readonly ok: boolean;
@@ -54,4 +55,12 @@ export async function v2Nodes(endpoint: string, path: string, token = ''): Promi
 /** Returns '' if the login fails. */
 export async function login(endpoint: string, name: string, password: string): Promise<string> {
   return (await v3(endpoint, 'auth/authenticate', { name, password })).body.token ?? '';
+}
+
+/** Returns etcd's version once its log has the cluster version, which a new cluster records just after it starts. */
+export async function recordedVersion(endpoint: string): Promise<string> {
+  const read = async () => (await (await fetch(`http://${endpoint}/version`)).json()) as Record<string, string>;
+  const { etcdserver } = await read();
+  await expect.poll(async () => (await read()).etcdcluster).toBe(etcdserver!.replace(/^(\d+\.\d+).*/, '$1.0'));
+  return etcdserver!;
 }

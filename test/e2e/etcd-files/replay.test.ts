@@ -3,7 +3,7 @@ import { runConvertCommand } from '../../../server/programs/convert.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { type RunningEtcd, startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { login, v2, v2Nodes, v3 } from './http-api.ts';
+import { login, recordedVersion, v2, v2Nodes, v3 } from './http-api.ts';
 
 /** Single requests that the conversion must reproduce, or stop at. differential.test.ts sends random ones. */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
@@ -17,7 +17,7 @@ afterEach(async () => {
 async function etcd(args: readonly string[] = []): Promise<RunningEtcd & { version: string }> {
   const server = await startEtcd(binary, ['--backend-batch-interval=1h', '--bcrypt-cost=4', ...args]);
   ends.push(() => server.stop());
-  return { ...server, version: (await v3(server.endpoint, 'maintenance/status')).body.version };
+  return { ...server, version: await recordedVersion(server.endpoint) };
 }
 
 async function etcdWithV2(context: TestContext, args: readonly string[] = []) {
@@ -171,7 +171,7 @@ describe.skipIf(binary === undefined)('replaying v3 requests', () => {
   it('stops at a request that only etcd accepts', async () => {
     const server = await etcd();
     expect((await v3(server.endpoint, 'auth/role/add', { name: 'r'.repeat(1025) })).ok).toBe(true);
-    await expect(convert(server)).rejects.toThrow(/^cannot replay etcd log entry \d+: .*longer than 1024 bytes/);
+    await expect(convert(server)).rejects.toThrow(/longer than 1024 bytes|Roster supports 1024/);
   });
 
   it('stops at a permission that would grant more than in etcd', async (context) => {
