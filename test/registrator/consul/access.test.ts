@@ -38,7 +38,9 @@ beforeAll(async () => {
   for (const prefix of ['/config/web/', '/catalog/web/'])
     commands.push(`role grant-permission web readwrite ${prefix} --prefix`);
   for (const command of [...commands, 'auth enable']) {
-    expect(await rosterctl(['--endpoints', store.endpoint, ...command.split(' ')])).toMatchObject({ code: 0 });
+    const flags = ['--endpoints', store.endpoint, '--dial-timeout=60s', '--command-timeout=60s'];
+    const { code, stderr } = await rosterctl([...flags, ...command.split(' ')]);
+    expect(code, stderr).toBe(0);
   }
   root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
   agent = await start(store.endpoint, 'h1');

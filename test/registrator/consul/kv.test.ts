@@ -247,8 +247,9 @@ describe("the rights of callers of Consul's KV store", () => {
         'auth enable',
       );
       for (const command of commands) {
-        const { code, stderr } = await rosterctl(['--endpoints', secured.endpoint, ...command.split(' ')]);
-        expect({ code, stderr }).toMatchObject({ code: 0 });
+        const flags = ['--endpoints', secured.endpoint, '--dial-timeout=60s', '--command-timeout=60s'];
+        const { code, stderr } = await rosterctl([...flags, ...command.split(' ')]);
+        expect(code, stderr).toBe(0);
       }
       const agent = await start({ endpoint: secured.endpoint, user: 'root:pw', kvWrites: false });
       const status = async (method: string, path: string, headers: Record<string, string>) =>
