@@ -8,7 +8,8 @@ import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
 import { REVISION_BYTES, revisionIn } from '../../../core/mvcc/revision.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { decode, defaults } from '../../../core/wire/binary.ts';
+import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { User } from '../../../core/wire/messages.ts';
 import { pageError } from '../bbolt/format.ts';
 import type { BboltReader, BucketRows } from '../bbolt/reader.ts';
 import { SnapshotFacts } from './format.ts';
@@ -32,7 +33,7 @@ export function* etcdRows(reader: BboltReader): Generator<StateRow[], void> {
   yield* pieces('meta', metaRows(reader));
   yield* pieces('lease', rowsOf(reader, 'lease'));
   yield* pieces('auth', kept(reader, 'auth', AUTH_KEPT));
-  yield* pieces('authUsers', rowsOf(reader, 'authUsers'));
+  yield* pieces('authUsers', userRows(reader));
   yield* pieces('authRoles', rowsOf(reader, 'authRoles'));
 }
 
@@ -77,6 +78,23 @@ export function* rowsOf(reader: BboltReader, name: string): Generator<Row, void>
 
 function* kept(reader: BboltReader, bucket: Bucket, names: readonly ByteString[]): Generator<Row, void> {
   for (const row of rowsOf(reader, bucket)) if (names.includes(row[0])) yield row;
+}
+
+function* userRows(reader: BboltReader): Generator<Row, void> {
+  for (const [key, value] of rowsOf(reader, 'authUsers')) yield [key, withoutUnusableHash(value)];
+}
+
+/** etcd 3.4 stores a new password for a passwordless user but rejects the login. Roster accepts any stored hash. */
+function withoutUnusableHash(row: Uint8Array): Uint8Array {
+  try {
+    const user = decode(User, row);
+    const isUnusable = user.options?.no_password === true && user.password.length > 0;
+    return isUnusable ? encode(User, { ...user, password: new Uint8Array(0) }) : row;
+  } catch (error) {
+    // Loading the auth store reports a damaged row.
+    if (error instanceof RosterError) return row;
+    throw error;
+  }
 }
 
 function* metaRows(reader: BboltReader): Generator<Row, void> {

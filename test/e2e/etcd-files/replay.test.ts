@@ -168,6 +168,18 @@ describe.skipIf(binary === undefined)('replaying v3 requests', () => {
     await expect(convert(server)).rejects.toThrow(/^cannot replay etcd log entry \d+: .* because of an alarm/);
   });
 
+  it('does not let a passwordless user log in with a password that was set later', async () => {
+    const server = await etcd();
+    await v3(server.endpoint, 'auth/user/add', { name: 'bob', options: { no_password: true } });
+    await v3(server.endpoint, 'auth/user/changepw', { name: 'bob', password: 'secret' });
+    await enableAuth(server.endpoint);
+    expect(await login(server.endpoint, 'bob', 'secret')).toBe('');
+    await server.kill('SIGTERM');
+    const roster = await serve(server);
+    expect(await login(roster, 'ann', 'secret')).not.toBe('');
+    expect(await login(roster, 'bob', 'secret')).toBe('');
+  });
+
   it('stops at a request that only etcd accepts', async () => {
     const server = await etcd();
     expect((await v3(server.endpoint, 'auth/role/add', { name: 'r'.repeat(1025) })).ok).toBe(true);
