@@ -29,7 +29,7 @@ const help = `usage: roster COMMAND [flags]
   gateway       forward TCP connections to the members of a cluster
   grpc-proxy    share the watches, lease renewals and reads of many clients
   snapshot      check a snapshot file, or restore it into a new data directory
-  convert       make a data directory of etcd one of Roster
+  convert       convert an etcd data directory
   recover       check the data directory of a stopped member, or start again
                 from its database when its log is lost
   version       print versions

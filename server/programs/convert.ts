@@ -1,7 +1,10 @@
 /** `roster convert DIR`: converts the data directory of a stopped etcd, as the first start does. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { describeFlags, type FlagTable, parseFlags, splitOperands, UsageError } from '../config/flag-table.ts';
 import { flag, list, text } from '../config/values.ts';
+import { MARKER } from '../storage/disk/marker.ts';
 import type { Built } from '../storage/etcd/build.ts';
 import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-over.ts';
 import { parseVersion } from '../storage/etcd/version.ts';
@@ -51,23 +54,30 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
     onRead() {},
   };
   const notEtcd = (): never => {
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} is not a data directory of etcd`);
+    const why = existsSync(join(dataDir, MARKER))
+      ? 'is already a Roster data directory'
+      : 'is not an etcd data directory';
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} ${why}`);
   };
   if (values['dry-run']) {
-    return `${report((await dryRun(options)) ?? notEtcd(), onNote)}Dry run: ${dataDir} can be converted and is unchanged.\n`;
+    return `${report((await dryRun(options)) ?? notEtcd(), options)}Dry run: ${dataDir} can be converted and is unchanged.\n`;
   }
   const taken = (await takeOver(options)) ?? notEtcd();
-  return `${report(taken, onNote)}The member can be started: roster serve --data-dir ${dataDir}
+  return `${report(taken, options)}The member can be started: roster serve --data-dir ${dataDir}
 The files of etcd are unchanged in ${taken.kept}. Remove them when you do not need them any more.
 `;
 }
 
-function report(built: Built, onNote: (line: string) => void): string {
+function report(built: Built, { warn, dropV2Auth }: TakeOverOptions): string {
   const { member, identity } = built;
-  for (const path of built.v2Missing) onNote(`omitted the v2 key ${path} (--drop-v2-conflicts)`);
+  for (const path of built.v2Missing) warn(`omitted the v2 key ${path} (--drop-v2-conflicts)`);
+  if (dropV2Auth && built.v2Keys > 0 && !built.authEnabled) {
+    warn('v3 authentication is disabled, so anyone can access the v2 keys (--drop-v2-auth)');
+  }
+  if (built.isCorrupt) warn('etcd has raised the CORRUPT alarm for this member; use another member or a backup');
   return `member     ${identity.memberId.toString(16)} of cluster ${identity.clusterId.toString(16)}
 revision   ${built.revision}
-log        entries up to ${member.index}, of which the database lacked ${built.unapplied}
+log        ${built.unapplied} entries not yet in the database
 last entry ${member.index} of term ${member.term}
 requests   ${built.replayed} replayed, ${built.rejected} of them rejected by etcd
 keys       ${built.keys} v3, ${built.v2Keys} v2

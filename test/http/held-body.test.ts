@@ -1,5 +1,5 @@
-import { expect, it } from 'vitest';
-import { heldBody } from '../../server/api/http/held-body.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { heldBody, STALL_MS_MAX } from '../../server/api/http/held-body.ts';
 
 it('frees its memory when everything has been read, or the reader leaves', async () => {
   const bytes = Buffer.alloc(200_000, 'abc');
@@ -11,4 +11,19 @@ it('frees its memory when everything has been read, or the reader leaves', async
   expect(free).toBe(1);
   await reader.cancel();
   expect(free).toBe(2);
+});
+
+it('frees its memory when the reader has stalled for a minute', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const free = vi.fn();
+  const reader = heldBody(Buffer.alloc(200_000), free).getReader();
+  await reader.read();
+  vi.advanceTimersByTime(STALL_MS_MAX - 1);
+  await reader.read();
+  vi.advanceTimersByTime(STALL_MS_MAX - 1);
+  expect(free).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(1);
+  expect(free).toHaveBeenCalledOnce();
+  await expect(reader.read()).rejects.toThrow('the client read nothing for too long');
 });

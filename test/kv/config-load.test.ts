@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
+import { rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 import { DEPTH_MAX } from '../../formats/depth.ts';
@@ -87,6 +88,18 @@ describe('long polls of /config', () => {
     expect(budget.taken).toBeLessThan(4 * MIB);
     expect(await last!.json()).toMatchObject({ port: '80' });
     expect([budget.taken, isWatching()]).toEqual([0, false]);
+  });
+
+  it('confirm with a quorum that nothing has changed before they return 304', async () => {
+    put({ port: '1' });
+    const init = { headers: { 'If-None-Match': await getEtag() } };
+    expect((await get('web-default.json?wait=1', init)).status).toBe(304);
+    const { node } = rig.context;
+    const read = node.linearizableRead.bind(node);
+    vi.spyOn(node, 'linearizableRead')
+      .mockImplementation((done) => done(rosterError('NoLeader')))
+      .mockImplementationOnce(read);
+    expect((await get('web-default.json?wait=2', init)).status).toBe(503);
   });
 
   it('never make another request miss an acknowledged write', async () => {

@@ -103,7 +103,11 @@ async function serve(route: Route, call: KvCall, request: ConfigRequest): Promis
       if (!('etag' in result)) return result;
       const watch = snapshot.watch!;
       const leftMs = untilMs - performance.now();
-      if (leftMs > 0 && !isOver() && (await watch.wait(leftMs, signal)) && !isOver()) return undefined;
+      if (leftMs > 0 && !isOver()) {
+        // A partitioned member sees no changes, so silence does not prove that there were none.
+        if (!(await watch.wait(leftMs, signal)) && !isOver()) await authorize(route.own, call, prefixes, false);
+        if (!isOver() && !snapshot.isCurrent) return undefined;
+      }
       return new Response(null, { status: 304, headers: headersOf(result.etag, watch.revision) });
     });
     if (response !== undefined) return response;

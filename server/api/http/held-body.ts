@@ -4,8 +4,8 @@
  */
 
 const PIECE_BYTES = 64 * 1024;
-/** As for snapshots: how long a client may read nothing. */
-const STALL_MS_MAX = 5 * 60_000;
+/** How long a client may read nothing, as for watches and gRPC streams. Other reads wait for its memory meanwhile. */
+export const STALL_MS_MAX = 60_000;
 
 export function heldBody(bytes: Uint8Array, free: () => void): ReadableStream<Uint8Array> {
   let at = 0;

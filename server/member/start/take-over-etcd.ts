@@ -30,6 +30,6 @@ export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> 
   const { revision, unapplied, kept } = taken;
   log.warn(
     { revision, replayed: unapplied },
-    `this data directory was one of etcd and is now one of Roster. The files of etcd are unchanged in ${kept}: remove them when you do not need them any more`,
+    `converted the etcd data directory. etcd's files are unchanged in ${kept}: remove them when you no longer need them`,
   );
 }

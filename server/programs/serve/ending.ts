@@ -2,6 +2,7 @@
  * The end of a running member. Tells its owner when it must stop by itself: after a fatal error, when the cluster has
  * removed it, or when its data belongs to another cluster. Only the first reason counts.
  */
+import { setMaxListeners } from 'node:events';
 import type { RosterError } from '../../../core/errors.ts';
 import type { Contradiction } from '../../../core/raft/contradiction.ts';
 import type { Member } from '../../../core/wire/messages.ts';
@@ -23,6 +24,8 @@ export class Ending {
   #failure: RosterError | undefined;
 
   constructor(flags: ServeFlags, storage: Pick<Storage, 'machine' | 'identity'>, log: Logger) {
+    // Every part of the member listens; more than Node's default of 10 is no leak.
+    setMaxListeners(0, this.#over.signal);
     this.#flags = flags;
     this.#storage = storage;
     this.#log = log;

@@ -12,7 +12,7 @@ import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { Membership } from '../../../core/membership/membership.ts';
 import { confStateOf } from '../../../core/raft/conf-change.ts';
 import { defaults } from '../../../core/wire/binary.ts';
-import { AlarmAction, Member } from '../../../core/wire/messages.ts';
+import { AlarmAction, AlarmType, Member } from '../../../core/wire/messages.ts';
 import { clusterId, type Identity } from '../../config/identity.ts';
 import { calledBack } from '../disk/called-back.ts';
 import { openDataDir } from '../disk/data-dir.ts';
@@ -55,6 +55,8 @@ interface Added extends AddedV2Keys, ReplayCounts {
   readonly users: number;
   readonly roles: number;
   readonly authEnabled: boolean;
+  /** Whether etcd had raised the CORRUPT alarm for this member. */
+  readonly isCorrupt: boolean;
 }
 
 /** What was read from etcd's directory. */
@@ -103,6 +105,7 @@ async function build(path: string, file: SnapshotFile, head: LogHead, options: B
     self: { ...(current.get(memberId) ?? defaults(Member)), ID: memberId, isLearner: false },
     others: [...current.values()].filter(({ ID }) => ID !== memberId),
     removed: !current.has(memberId),
+    wasLearner: current.get(memberId)?.isLearner === true,
     // A follower may apply committed entries before it has written them to its log.
     index: Math.max(1, log.last.index, file.facts.index),
     term: Math.max(1, log.last.term, file.facts.term),
@@ -143,7 +146,7 @@ async function addState(backend: LmdbBackend, source: Source, options: V2Options
   });
   let machine = await restoreMachine(backend);
   const alarms = new EtcdAlarms(file.database);
-  const v3 = await replayV3(machine, log.entries, alarms, cluster.version);
+  const v3 = await replayV3(machine, log.entries, alarms, cluster.version, member.self.ID);
   checkRoles(machine);
   const counts = countsOf(machine);
   // v2 clients remember indexes, which are revisions from now on.
@@ -161,7 +164,10 @@ async function addState(backend: LmdbBackend, source: Source, options: V2Options
   await calledBack((done) => machine.commit(done));
   const replayed = v3.replayed + cluster.replayed;
   const rejected = v3.rejected + cluster.rejected;
-  return { ...counts, ...added, index: machine.appliedIndex, revision, replayed, rejected };
+  const isCorrupt = alarms.active.some(
+    ({ alarm, memberID }) => alarm === AlarmType.values.CORRUPT && memberID === member.self.ID,
+  );
+  return { ...counts, ...added, isCorrupt, index: machine.appliedIndex, revision, replayed, rejected };
 }
 
 async function restoreMachine(backend: LmdbBackend): Promise<StateMachine> {

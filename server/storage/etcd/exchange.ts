@@ -37,11 +37,20 @@ export function clear(root: string): void {
 
 /** Moves the new directory, which is in UNFINISHED, to the place of etcd's. */
 export function exchange(root: string): void {
+  if (process.geteuid?.() === 0) inheritOwner(join(root, UNFINISHED), root);
   fs.renameSync(join(root, UNFINISHED), join(root, COMPLETE));
   syncFolder(root);
   fs.renameSync(join(root, 'member'), join(root, KEPT));
   syncFolder(root);
   finishExchange(root);
+}
+
+/** Root converts the directory, but its owner runs the member. */
+function inheritOwner(directory: string, root: string): void {
+  const { uid, gid } = fs.statSync(root);
+  for (const name of fs.readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    fs.lchownSync(join(directory, name), uid, gid);
+  }
 }
 
 /** The marker comes last, because without it the directory is not one of Roster. */

@@ -31,7 +31,7 @@ export async function lockDatabase(root: string): Promise<() => void> {
 }
 
 export function stillRunning(root: string): Error {
-  return refusal(`etcd still runs on ${root}: stop it first`);
+  return refusal(`etcd is still running on ${root}: stop it first`);
 }
 
 /** Returns undefined if koffi is not installed or has no binary for this platform. */

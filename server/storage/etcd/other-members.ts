@@ -13,6 +13,7 @@ export interface EtcdMember {
   readonly others: readonly Member[];
   /** Whether its cluster has removed it. */
   readonly removed: boolean;
+  readonly wasLearner: boolean;
   /** Index and term of its last log entry. Raft compares these to find the most complete log. */
   readonly index: number;
   readonly term: number;
@@ -27,12 +28,13 @@ export interface NewClusterOptions {
 
 /** Throws a RosterError unless the member is alone, or a new cluster is forced and all other members are stopped. */
 export async function checkOtherMembers(root: string, member: EtcdMember, options: NewClusterOptions): Promise<void> {
-  const { self, others, index, term, removed } = member;
+  const { self, others, index, term, removed, wasLearner } = member;
   if (others.length === 0 && !removed) return;
   if (!options.forceNewCluster) {
     const role = removed ? 'which was removed from its' : `one of ${others.length + 1} members of an`;
+    const voters = [...(removed || wasLearner ? [] : [self]), ...others.filter(({ isLearner }) => !isLearner)];
     throw refusal(
-      `${root} belongs to member ${nameOf(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries. Start the one with the highest term, and of these the highest entry, with --force-new-cluster: it becomes the first member of a new cluster. Then add each of the others with \`rosterctl member add\`, and start it with an empty --data-dir and --initial-cluster-state existing`,
+      `${root} belongs to ${wasLearner ? 'learner' : 'member'} ${nameOf(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries, including a majority of the voters (${voters.map(nameOf).join(', ')}). Start the one with the highest term, and of these the highest entry, with --force-new-cluster: it becomes the first member of a new cluster. Then add each of the others with \`rosterctl member add\`, and start it with an empty --data-dir and --initial-cluster-state existing`,
     );
   }
   const { assumeStopped = [] } = options;
@@ -50,7 +52,7 @@ async function problemWith(member: Member, url: string): Promise<string | undefi
   const result = await probe(url);
   if (result === 'ECONNREFUSED') return undefined;
   const who = `member ${nameOf(member)} at ${url}`;
-  return result === 'connected' ? `${who} still runs` : `cannot check whether ${who} is stopped (${result})`;
+  return result === 'connected' ? `${who} is still running` : `cannot check whether ${who} is stopped (${result})`;
 }
 
 function probe(url: string): Promise<string> {

@@ -8,7 +8,7 @@ import { keyRange } from '../../../core/auth/ranges.ts';
 import { writeRevision, writeRole } from '../../../core/auth/records.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
-import type { AuthRoleGrantPermissionRequest } from '../../../core/wire/messages.ts';
+import type { AuthRoleGrantPermissionRequest, RequestOp } from '../../../core/wire/messages.ts';
 import type { Requester } from '../../../core/wire/stored.ts';
 import { calledBack } from '../disk/called-back.ts';
 import type { EtcdAlarms } from './alarms.ts';
@@ -37,6 +37,7 @@ export async function replayV3(
   entries: readonly WalEntry[],
   alarms: EtcdAlarms,
   version: EtcdVersion,
+  memberId: bigint,
 ): Promise<ReplayCounts> {
   const counts = { replayed: 0, rejected: 0 };
   for (const entry of entries) {
@@ -49,7 +50,8 @@ export async function replayV3(
     const request = isV3 ? decodeRequest(entry) : undefined;
     if (request !== undefined && changesState(request)) {
       counts.replayed++;
-      if (!apply(machine, request, entry, alarms, (rule) => version.has(rule, index))) counts.rejected++;
+      const has = (rule: Rule) => version.has(rule, index);
+      if (!apply(machine, request, entry, { alarms, has, memberId })) counts.rejected++;
     }
     if (machine.appliedIndex < index) machine.apply(index, term, undefined);
     await pause(machine);
@@ -63,16 +65,38 @@ export async function pause(machine: StateMachine): Promise<void> {
   else if (machine.appliedIndex % ENTRIES_PER_TURN === 0) await nextTurn();
 }
 
+interface Rules {
+  readonly alarms: EtcdAlarms;
+  readonly has: (rule: Rule) => boolean;
+  readonly memberId: bigint;
+}
+
+const FAILED_READ =
+  'it is a transaction with an invalid read, which etcd may have applied on this member although the member that received it rejected it';
+
+/**
+ * Members that did not receive a transaction may remove its reads before they check and apply it. Returns that form, or
+ * undefined if it does not apply. A request ID begins with the low 16 bits of the receiving member's ID.
+ */
+function withoutReads(request: RaftRequest, memberId: bigint): RaftRequest | undefined {
+  const { header, txn } = request;
+  if (txn === undefined || header === undefined || header.ID >> 48n === (memberId & 0xffffn)) return undefined;
+  const isWrite = ({ request_range }: RequestOp) => request_range === undefined;
+  if (txn.success.every(isWrite) && txn.failure.every(isWrite)) return undefined;
+  return { ...request, txn: { ...txn, success: txn.success.filter(isWrite), failure: txn.failure.filter(isWrite) } };
+}
+
 /** Returns whether etcd accepted the request. */
 function apply(
   machine: StateMachine,
   request: RaftRequest,
   { index, term }: WalEntry,
-  alarms: EtcdAlarms,
-  has: (rule: Rule) => boolean,
+  { alarms, has, memberId }: Rules,
 ): boolean {
   if (alarms.rejects(request, has)) return false;
+  const writes = withoutReads(request, memberId);
   if (!isPermitted(machine, request, has)) {
+    if (writes !== undefined && isPermitted(machine, writes, has)) throw cannotReplay(index, FAILED_READ);
     if (alarms.active.length === 0 || has('checks permissions during an alarm')) return false;
     // Older versions skip the checks from the moment the alarm is raised until they restart.
     throw cannotReplay(index, 'etcd may have skipped its permission check because of an alarm; disarm the alarm');
@@ -80,9 +104,12 @@ function apply(
   const grant = request.auth_role_grant_permission;
   if (grant !== undefined) return grantPermission(machine, grant, has);
   const result = machine.apply(index, term, { ...toRosterRequest(request, has), requester: INTERNAL });
+  if (!(result instanceof RosterError)) return true;
   // Every error that etcd also returns has a code of its own.
-  if (result instanceof RosterError && result.code === 'Other') throw cannotReplay(index, result.message);
-  return !(result instanceof RosterError);
+  if (result.code === 'Other') throw cannotReplay(index, result.message);
+  const isFailedRead = result.code === 'Compacted' || result.code === 'FutureRev';
+  if (isFailedRead && writes !== undefined) throw cannotReplay(index, FAILED_READ);
+  return false;
 }
 
 /** Unlike Roster, etcd replaces only the first permission with the same key, and older versions accept any range. */

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { systemCode } from '../disk/disk-error.ts';
 import { lockFolder } from '../disk/folder-lock.ts';
 import { type BuildOptions, type Built, buildFromEtcd } from './build.ts';
 import {
@@ -59,11 +60,21 @@ export async function dryRun(options: TakeOverOptions): Promise<Built | undefine
     throw refusal(`the conversion of ${root} was interrupted: start roster serve to finish it`);
   if (!holdsEtcd(root)) return undefined;
   refuseKept(root);
-  const temporary = fs.mkdtempSync(join(tmpdir(), 'roster-convert-'));
+  const temporary = makeTemporaryDirectory();
   try {
     return await buildLocked(root, join(temporary, UNFINISHED), options, () => {});
   } finally {
     fs.rmSync(temporary, { recursive: true, force: true });
+  }
+}
+
+function makeTemporaryDirectory(): string {
+  try {
+    return fs.mkdtempSync(join(tmpdir(), 'roster-convert-'));
+  } catch (error) {
+    throw refusal(
+      `cannot create a directory in ${tmpdir()} (${systemCode(error)}): set TMPDIR to a writable directory`,
+    );
   }
 }
 

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -7,7 +8,7 @@ import { runRecoverCommand } from '../../../server/programs/recover.ts';
 import { readLogHead } from '../../../server/storage/etcd/log.ts';
 import { startEtcd, startEtcdCluster } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { v3 } from './http-api.ts';
+import { recordedVersion, v3 } from './http-api.ts';
 
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 
@@ -65,7 +66,7 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
     // Alone, the member never becomes healthy, and each failed election raises its term.
     const alone = isolated!.start().catch(() => {});
     await expect.poll(() => termOf(isolated!.dataDir), { interval: 500 }).toBeGreaterThan(majorityTerm + 2);
-    const running = /--force-new-cluster: member m0 at \S+ still runs/;
+    const running = /--force-new-cluster: member m0 at \S+ is still running/;
     await expect(convert(majority[0]!.dataDir, '--force-new-cluster')).rejects.toThrow(running);
     const forced = { dataDir: majority[0]!.dataDir, flags: { 'force-new-cluster': true } };
     await expect(startNode(forced)).rejects.toThrow(running);
@@ -93,6 +94,34 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
       endpoints.push(node.endpoint);
     }
     for (const endpoint of endpoints) await expect.poll(() => keysOn(endpoint)).toEqual(acknowledged);
+  });
+
+  it('stops at a transaction with an invalid read that another member received', async () => {
+    const cluster = await startEtcdCluster(2, binary, ['--backend-batch-interval=1h']);
+    ends.push(() => cluster.stop());
+    const [receiver, other] = cluster.members;
+    const put = async (key: string) => (await v3(other!.endpoint, 'kv/put', { key: btoa(key) })).ok;
+    await expect.poll(() => put('k1')).toBe(true);
+    // The version is recorded with a commit of the database, which would include the transaction.
+    for (const { endpoint } of cluster.members) await recordedVersion(endpoint);
+    const success = [{ request_put: { key: btoa('k2') } }, { request_range: { key: btoa('k1'), revision: 999 } }];
+    expect((await v3(receiver!.endpoint, 'kv/txn', { success })).body.message).toContain('future revision');
+    await expect.poll(() => put('k3')).toBe(true);
+    await expect.poll(() => keysOn(receiver!.endpoint)).toEqual(['k1', 'k3']);
+    for (const member of cluster.members) await member.kill();
+    await expect(convert(other!.dataDir, '--force-new-cluster')).rejects.toThrow('a transaction with an invalid read');
+    expect(await convert(receiver!.dataDir, '--force-new-cluster')).toMatch(/^keys +2 v3/m);
+  });
+
+  it.skipIf(process.geteuid?.() !== 0)('gives the new files the owner of the directory', async () => {
+    const etcd = await startEtcd(binary);
+    ends.push(() => etcd.stop());
+    await etcd.kill();
+    execFileSync('chown', ['-R', '1234:1235', etcd.dataDir]);
+    await convert(etcd.dataDir);
+    const foreign = execFileSync('find', [etcd.dataDir, '!', '-uid', '1234', '-o', '!', '-gid', '1235']);
+    expect(foreign.toString()).toBe('');
+    await expect(convert(etcd.dataDir)).rejects.toThrow('is already a Roster data directory');
   });
 
   it('stops if it cannot check another member, unless that member is declared stopped', async () => {

@@ -118,7 +118,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     const server = await etcd();
     const client = clientOf(server.endpoint);
     for (let n = 0; n < 50; n++) await client.put(`key${n}`, `value ${n}`);
-    await expect(takeOver(options(server.dataDir))).rejects.toThrow('etcd still runs on');
+    await expect(takeOver(options(server.dataDir))).rejects.toThrow('etcd is still running on');
     await server.kill();
     const wal = join('member', 'wal', '0000000000000000-0000000000000000.wal');
     const changed = (name: string, change: (bytes: Buffer) => Buffer) => {

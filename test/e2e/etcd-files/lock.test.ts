@@ -30,7 +30,7 @@ describe.skipIf(binary === undefined)('the check for a running etcd', () => {
     ['koffi', removeKoffi],
   ])('works without %s', async (_, remove) => {
     remove();
-    await expect(convert()).rejects.toThrow('etcd still runs on');
+    await expect(convert()).rejects.toThrow('etcd is still running on');
     await etcd.kill();
     expect(await convert()).toContain('The member can be started');
   });
