@@ -60,7 +60,7 @@ export const nextNumber = ({ record }: Pick<Configuration, 'record'>): number =>
 
 /** A new release for everyone. */
 export function newRelease(configuration: Configuration, release: ReleaseRecord): Publication {
-  const { prefix, record } = configuration;
+  const { prefix, record, canaryRevision } = configuration;
   const number = nextNumber(configuration);
   const next: ConfigurationRecord = { release: number, previous: record?.release ?? 0, last: number };
   return {
@@ -69,6 +69,8 @@ export function newRelease(configuration: Configuration, release: ReleaseRecord)
     writes: [
       write(configurationKey(prefix), next),
       write(releaseKey(prefix, number), release),
+      // A valid canary would have prevented this release, so the record is damaged.
+      ...(canaryRevision === 0 ? [] : [deletion(canaryKey(prefix))]),
       ...outdated(configuration, next),
     ],
   };

@@ -89,7 +89,9 @@ export function readRelease(text: string): ReleaseRecord | undefined {
   ) as unknown as ReleaseRecord;
 }
 
-const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+/** `PREFIX@N` takes up to nine digits. */
+const isCount = (value: unknown): value is number =>
+  typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 1e9;
 
 function areValues(values: unknown): boolean {
   return isObject(values) && Object.entries(values).every(([name, value]) => isName(name) && isValue(value));

@@ -142,8 +142,8 @@ async function release(
   flags: ApplyFlags,
 ): Promise<void> {
   const situation = await situationOf(context, prefix);
-  const { configuration, pairs, current } = situation;
-  if (current !== undefined && changes.length + driftOf(situation).length === 0) {
+  const { configuration, pairs, current, isDamaged } = situation;
+  if (current !== undefined && !isDamaged && changes.length + driftOf(situation).length === 0) {
     context.print('Nothing to change.');
     return;
   }

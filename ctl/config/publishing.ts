@@ -216,5 +216,5 @@ function refuseConflicts(context: Context, { conflicts }: ReleasePlan, { place, 
   throw failure;
 }
 
-const isAnything = ({ current }: Situation, { changes, conflicts, drifted }: ReleasePlan): boolean =>
-  current === undefined || changes.length + conflicts.length + drifted.length > 0;
+const isAnything = ({ current, isDamaged }: Situation, { changes, conflicts, drifted }: ReleasePlan): boolean =>
+  current === undefined || isDamaged || changes.length + conflicts.length + drifted.length > 0;

@@ -10,13 +10,15 @@ import { type Change, changeOf } from '../state/changes.ts';
 import type { Conflict } from './conflicts.ts';
 import type { Edits } from './edits.ts';
 import { overlapping } from './publication.ts';
-import { configurationOf, findRelease, pairsIn, pairsOf } from './releases.ts';
+import { configurationOf, findRelease, lastStoredRelease, pairsIn, pairsOf, rebuildRecord } from './releases.ts';
 
 export interface Situation {
   readonly configuration: Configuration;
   readonly pairs: ReadonlyMap<ByteString, KeyValue>;
   /** The release that everyone runs. Undefined if there is none yet, or its record is damaged or missing. */
   readonly current: ReleaseRecord | undefined;
+  /** Whether a record is invalid or missing, which a new release repairs. */
+  readonly isDamaged: boolean;
 }
 
 export interface ReleasePlan {
@@ -27,20 +29,24 @@ export interface ReleasePlan {
 }
 
 export async function situationOf(context: Context, prefix: ByteString): Promise<Situation> {
-  const configuration = await configurationOf(context, prefix);
-  const { record } = configuration;
-  if (record === undefined) {
+  const read = await configurationOf(context, prefix);
+  if (read.record === undefined) {
     const other = await overlapping(context, prefix);
     if (other !== undefined) throw overlap(prefix, other);
   }
+  // A record that was deleted or set back would make the next release overwrite a stored one.
+  const isBehind = (await lastStoredRelease(context, prefix, read.revision)) > (read.record?.last ?? 0);
+  const record = isBehind ? await rebuildRecord(context, prefix, read.revision) : read.record;
+  const configuration = { ...read, record };
   const pairs = await pairsIn(context, configuration);
   const current = record && (await findRelease(context, prefix, record.release));
-  if (record !== undefined && current === undefined) {
+  const isDamaged = read.isDamaged || isBehind || (record !== undefined && current === undefined);
+  if (isDamaged) {
     const name = shownKey(prefix);
-    context.warnOnce(`Warning: release ${record.release} of ${name} is unreadable, so drift cannot be detected`);
-    context.warnOnce(`hint: a new release repairs this: rosterctl config publish ${name} -m WHY`);
+    context.warnOnce(`Warning: the release records of ${name} are damaged, so its state may be shown incorrectly`);
+    context.warnOnce(`hint: a new release repairs them: rosterctl config publish ${name} -m WHY`);
   }
-  return { configuration, pairs, current };
+  return { configuration, pairs, current, isDamaged };
 }
 
 function overlap(prefix: ByteString, other: ByteString): CommandError {
@@ -91,7 +97,7 @@ export function repeated(
 }
 
 /** Keys whose value is not that of the current release. */
-export function driftOf({ configuration, pairs, current }: Situation): ByteString[] {
+export function driftOf({ configuration, pairs, current }: Omit<Situation, 'isDamaged'>): ByteString[] {
   if (current === undefined) return [];
   return drifted(releasedBy(current, configuration.prefix), presentIn(pairs), isSame);
 }

@@ -6,6 +6,7 @@ import { defaults } from '../../core/wire/binary.ts';
 import { KeyValue as KeyValueType, RangeRequest } from '../../core/wire/messages.ts';
 import { type Configuration, canaryKey, configurationKey, releaseKey } from '../../records/publication.ts';
 import {
+  type ConfigurationRecord,
   RELEASES_PREFIX,
   type ReleaseRecord,
   readCanary,
@@ -24,6 +25,7 @@ import { refuseMistypedRelease } from './mistyped.ts';
 
 /** Limit on the keys and values read of one configuration. Its releases have a lower one. */
 const READ_BYTES_MAX = 64 * 1024 * 1024;
+const RELEASE_NAME = /^[1-9]\d{0,8}$/;
 
 export interface Place {
   /** With a slash at its end. */
@@ -56,18 +58,24 @@ export async function releaseAt(context: Context, text: string): Promise<Release
   return { prefix, number: release, record: await releaseOf(context, prefix, release) };
 }
 
-export async function configurationOf(context: Context, prefix: ByteString): Promise<Configuration> {
+export interface ReadConfiguration extends Configuration {
+  /** Whether a record is invalid. The next release rewrites the records. */
+  readonly isDamaged: boolean;
+}
+
+export async function configurationOf(context: Context, prefix: ByteString): Promise<ReadConfiguration> {
   const keys = [configurationKey(prefix), canaryKey(prefix)];
   const success = keys.map((key) => ({ request_range: { ...defaults(RangeRequest), key } }));
   const { header, responses } = await context.client.txn({ success }, context.call);
   const [main, trial] = responses.map(({ response_range }) => response_range!.kvs[0]);
   const record = main === undefined ? undefined : readConfiguration(textOf(main.value));
   const canary = trial === undefined ? undefined : readCanary(textOf(trial.value));
-  if (main !== undefined && record === undefined) throw damaged(main.key);
-  if (trial !== undefined && canary === undefined) throw damaged(trial.key);
+  const invalid = [record === undefined && main, canary === undefined && trial].flatMap((pair) => pair || []);
+  for (const { key } of invalid) warnOfInvalidRecord(context, key);
   return {
     prefix,
-    record,
+    record: record ?? (main && (await rebuildRecord(context, prefix, header!.revision))),
+    isDamaged: invalid.length > 0,
     recordRevision: main?.mod_revision ?? 0,
     canary,
     canaryRevision: trial?.mod_revision ?? 0,
@@ -75,10 +83,28 @@ export async function configurationOf(context: Context, prefix: ByteString): Pro
   };
 }
 
-function damaged(key: ByteString): CommandError {
-  const failure = new CommandError(`the record ${shownKey(key)} is damaged`);
-  failure.hint = `find its last valid value with rosterctl history ${shownKey(key)} --changes, and put that back`;
-  return failure;
+/** Derives the record of a configuration from its stored releases. */
+export async function rebuildRecord(
+  context: Context,
+  prefix: ByteString,
+  revision: number,
+): Promise<ConfigurationRecord> {
+  const releases = await releasesOf(context, prefix, revision);
+  const promoted = releases.filter(([, { canary, ended }]) => canary === undefined || ended === 'everyone');
+  const [release = 0, previous = 0] = promoted.map(([number]) => number);
+  return { release, previous, last: await lastStoredRelease(context, prefix, revision) };
+}
+
+/** The highest number under which a release is stored, readable or not; 0 for none. */
+export async function lastStoredRelease(context: Context, prefix: ByteString, revision: number): Promise<number> {
+  const start = RELEASES_PREFIX + prefix;
+  const range = prefixRange(fromByteString(start));
+  let last = 0;
+  for await (const { kvs } of pagesOf(context.client, range, revision, context.call, { keys_only: true })) {
+    const names = kvs.map(({ key }) => key.slice(start.length));
+    last = Math.max(last, ...names.filter((name) => RELEASE_NAME.test(name)).map(Number));
+  }
+  return last;
 }
 
 /** All pairs of the configuration, at the revision at which it was read. */
@@ -140,7 +166,7 @@ export async function releasesOf(
   for await (const { kvs } of pagesOf(context.client, range, revision, context.call)) {
     for (const pair of kvs) {
       const name = pair.key.slice(start.length);
-      const record = /^[1-9]\d*$/.test(name) ? readStoredRelease(context, pair) : undefined;
+      const record = RELEASE_NAME.test(name) ? readStoredRelease(context, pair) : undefined;
       if (record !== undefined) found.push([Number(name), record, pair]);
     }
   }

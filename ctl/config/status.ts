@@ -45,7 +45,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   for (const prefix of prefixes) {
     const situation =
       args.length === 1 ? await situationOf(context, prefix) : await situationOrWarning(context, prefix);
-    if (situation?.current === undefined) context.exitCode = DIFFERS;
+    if (situation === undefined || situation.isDamaged) context.exitCode = DIFFERS;
     if (situation === undefined) continue;
     if (situation.configuration.record === undefined) throw await withoutReleases(context, prefix);
     const programs = (await programsOf(context, prefix)).map((program) => ({
@@ -60,7 +60,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   else if (prefixes.length === 0) context.print('There are no releases yet: rosterctl config publish PREFIX -m WHY');
 }
 
-/** One damaged configuration must not hide the others. */
+/** One unreadable configuration must not hide the others. */
 async function situationOrWarning(context: Context, prefix: ByteString): Promise<Situation | undefined> {
   try {
     return await situationOf(context, prefix);

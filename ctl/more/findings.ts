@@ -62,6 +62,7 @@ export function findings(examination: Examination): Finding[] {
     leadership,
     alarms,
     reports,
+    uncheckedPeerPorts,
     reads,
     quotas,
     versions,
@@ -114,6 +115,18 @@ function reachability({ members, examined }: Examination): Finding[] {
     found.push(warning(text, 'Use an odd number: add or remove a member.'));
   }
   return found;
+}
+
+/** Members report a peer port that accepts user certificates only since 0.3.0. */
+function uncheckedPeerPorts(examination: Examination): Finding[] {
+  return answering(examination).flatMap(({ endpoint, status, release = '' }) => {
+    const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
+    if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
+    return warning(
+      `${endpoint} runs ${release}, which cannot report whether its peer port accepts user certificates`,
+      'Check that --peer-trusted-ca-file trusts a CA that signs only members (docs/tls.md), or upgrade the member.',
+    );
+  });
 }
 
 function leadership(examination: Examination): Finding[] {

@@ -10,19 +10,19 @@ const LEADER_TIMEOUT_MS = 4_000;
 
 /**
  * Returns the store's revision from a linearizable read, which only a member in contact with a quorum can serve, or
- * undefined if the read fails. The agent needs read permission on `key`, which does not have to exist.
+ * the error of that read. The agent needs read permission on `key`, which does not have to exist.
  */
 export async function confirmRevision(
   client: KeyCalls,
   key: string,
   options: CallOptions,
-): Promise<number | undefined> {
+): Promise<number | RosterError> {
   try {
     const { header } = await client.range({ key: keyBytes(key), count_only: true }, options);
     return header!.revision;
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    return undefined;
+    return error;
   }
 }
 
@@ -35,5 +35,5 @@ export function leaderCheck(
   if (client === undefined || layout === undefined) {
     return async () => agent.writes.trouble === '' && agent.flush(LEADER_TIMEOUT_MS);
   }
-  return async () => (await confirmRevision(client, layout.root, { timeoutMs: LEADER_TIMEOUT_MS })) !== undefined;
+  return async () => typeof (await confirmRevision(client, layout.root, { timeoutMs: LEADER_TIMEOUT_MS })) === 'number';
 }

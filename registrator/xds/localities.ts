@@ -25,7 +25,8 @@ export function localities(instances: readonly Instance[], clientZone: string): 
   const ranks = new Map<number, Map<string, Group>>();
   for (const instance of distinct(instances)) {
     const { weight, attrs } = instance;
-    const zone = attrs.zone ?? '';
+    // As it is sent: lone surrogates would give two localities the same name, which clients reject.
+    const zone = Buffer.from(attrs.zone ?? '').toString();
     const isNear = zone !== '' && zone === clientZone;
     const rank = 2 * priorityOf(instance) + (isNear ? 0 : 1);
     const groups = getOrAdd(ranks, rank, () => new Map<string, Group>());

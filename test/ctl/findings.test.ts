@@ -43,6 +43,14 @@ describe('doctor', () => {
     expect(find([examined({ clockSkewMs: 900, readMs: 100 })])).toEqual([]);
   });
 
+  it('says that it cannot check the peer port of an older member with TLS', () => {
+    const secured = [member({ peerURLs: ['https://a:2'] })];
+    const texts = (release: string, members = secured) =>
+      find([examined({ release })], members).map(({ text }) => text);
+    expect(texts('Roster 0.2.0')).toEqual([expect.stringContaining('cannot report whether its peer port')]);
+    expect([texts('Roster 0.3.0'), texts('Roster 0.2.0', [member()])]).toEqual([[], []]);
+  });
+
   const cases: [string, Examined[], string, RegExp][] = [
     [
       'an endpoint that does not answer',

@@ -177,7 +177,10 @@ it('an application does not claim to run a canary that it cannot read', async ()
 it('rosterctl lists the valid records and warns about the others', async () => {
   const status = await ctl('config status');
   expect(status.stdout).toContain('/config/good/\n  Release 1');
-  expect(status).toMatchObject({ code: 2, stderr: expect.stringContaining('Warning: skipped /config/configuration-') });
+  expect(status).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('Warning: the release records of /config/configuration-'),
+  });
   for (const format of ['simple', 'json']) {
     const failing = await ctl(`failing -w ${format}`);
     expect(failing).toMatchObject({ code: 1, stdout: expect.stringContaining('tcp 127.0.0.1:80: refused') });
@@ -197,18 +200,25 @@ it('rosterctl lists the valid records and warns about the others', async () => {
   });
 });
 
-it('a new release repairs a damaged one', async () => {
-  await ctl('config publish /config/repair/ pool=1 -m first');
-  await put('/_roster/releases//config/repair/1', { ...RELEASE, values: { pool: { base64: '!!' } } });
-  expect(await ctl('config status /config/repair/')).toMatchObject({
+it.each([
+  ['release', '/_roster/releases/PREFIX2', JSON.stringify({ ...RELEASE, values: { pool: { base64: '!!' } } })],
+  ['record', '/_roster/config/PREFIX', 'junk'],
+  ['canary', '/_roster/config/PREFIXcanary', 'junk'],
+  ['counter', '/_roster/config/PREFIX', '{"release":1,"previous":0,"last":1}'],
+  ['overflow', '/_roster/config/PREFIX', '{"release":2,"previous":1,"last":9007199254740991}'],
+  ['deletion', '/_roster/config/PREFIX', undefined],
+])('a new release repairs a damaged configuration (%s), and overwrites no release', async (name, key, value) => {
+  const prefix = `/repair/${name}/`;
+  for (const pool of [1, 2]) await ctl(`config publish ${prefix} pool=${pool} -m why`);
+  const damaged = key.replace('PREFIX', prefix);
+  await (value === undefined ? client.deleteRange({ key: damaged }) : client.put(damaged, value));
+  expect(await ctl(`config status ${prefix}`)).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining('release 1 of /config/repair/ is unreadable'),
+    stderr: expect.stringContaining(`the release records of ${prefix} are damaged`),
   });
-  expect(await ctl('config publish /config/repair/ -m repair')).toMatchObject({ code: 0 });
-  expect(await ctl('config status /config/repair/')).toMatchObject({
-    code: 0,
-    stdout: expect.stringMatching(/^Release 2/),
-  });
+  expect(await ctl(`config publish ${prefix} -m repair`)).toMatchObject({ code: 0 });
+  expect(await ctl(`config status ${prefix}`)).toMatchObject({ code: 0, stdout: expect.stringMatching(/^Release 3/) });
+  expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);
 });
 
 it('the console shows every screen', async (context) => {

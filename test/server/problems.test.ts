@@ -93,6 +93,7 @@ describe('a member reports', () => {
     expect(found([users.cert], [users.cert])).toEqual(problem);
     expect(found([users.cert], [members.cert, users.cert])).toEqual(problem);
     expect(found([members.issue('intermediate').cert], [members.cert])).toEqual(problem);
+    expect(found([users.cert], [])).toEqual(problem);
     expect(found([users.cert], [members.cert])).toEqual([]);
     expect(found([], [members.cert])).toEqual([]);
     expect(found([users.cert], [users.cert], { allowedCn: ['a'] })).toEqual([]);

@@ -18,6 +18,7 @@ export const CALLERS_MAX = 100;
 export const GRANTS_MAX = 5_000;
 /** How long a request waits for the store when an earlier decision can stand in. */
 const RECHECK_TIMEOUT_MS = 1_000;
+const CONSUL_TOKEN = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 export interface CallersOptions {
   /** Connects to the store as somebody else. */
@@ -85,6 +86,11 @@ export class Callers {
   ): Promise<void> {
     const token = tokenOf(context);
     if (token !== undefined) await this.#refreshAuthStatus();
+    // A leftover Consul token names no user of the store, so it need not wait until the store can verify it.
+    const isUnverified = token !== undefined && this.#hasAuth === undefined;
+    if (isUnverified && (this.#options.requireToken || !CONSUL_TOKEN.test(token))) {
+      throw new Refusal(500, 'No cluster leader: cannot verify the token until the agent has reached the store');
+    }
     if (token === undefined || !this.#hasAuth) return this.#checkAnonymous(token);
     const accesses = await needs();
     const { caller, grants } = this.#find(token);
@@ -105,10 +111,7 @@ export class Callers {
 
   #checkAnonymous(token: string | undefined): void {
     if (!this.#options.requireToken) return;
-    const reason =
-      token === undefined
-        ? 'the request has no token'
-        : 'authentication is disabled on the store, or the store is unreachable';
+    const reason = token === undefined ? 'the request has no token' : 'authentication is disabled on the store';
     throw new Refusal(403, `Permission denied: the agent runs with --api-require-token, and ${reason}`);
   }
 

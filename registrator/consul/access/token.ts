@@ -9,7 +9,8 @@ export function tokenOf({ req }: Context): string | undefined {
   const { 'x-consul-token': own, authorization = '' } = req.header();
   const [, scheme, given = ''] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? [];
   const sent = scheme?.toLowerCase() === 'basic' ? Buffer.from(given, 'base64').toString('utf8') : given;
-  return own || sent || req.query('token') || undefined;
+  // A header in another form must not pass as an anonymous request.
+  return own || sent || req.query('token') || authorization || undefined;
 }
 
 /** @throws Refusal */

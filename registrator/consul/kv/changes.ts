@@ -57,6 +57,10 @@ export class Changes {
     this.#watchdog = new Watchdog(client, root, watch, this.#stop.signal);
   }
 
+  get isCutOff(): boolean {
+    return this.#watchdog.isCutOff;
+  }
+
   /**
    * Resolves when the span may have changed after the revision `index`, with the revision of the change. Resolves with
    * undefined after `timeoutMs` or when `signal` fires. Rejects with a {@link Refusal} if the agent cannot confirm that

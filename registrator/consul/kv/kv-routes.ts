@@ -6,6 +6,7 @@ import { consulJson } from '../views.ts';
 import { entryView, kvJson } from './json.ts';
 import type { Operation } from './operations.ts';
 import { answerError, checkRead, type KvParts, limitValues, SharedReads, setIndex, waited } from './parts.ts';
+import { checkLockSessions } from './session-access.ts';
 
 const UINT64_LIMIT = 2n ** 64n;
 
@@ -90,9 +91,10 @@ async function remove(context: Context, parts: KvParts): Promise<Response> {
 }
 
 /** Returns whether the operation has succeeded. */
-async function change(context: Context, { store, access }: KvParts, operation: Operation): Promise<boolean> {
+async function change(context: Context, { store, access, sessions }: KvParts, operation: Operation): Promise<boolean> {
   const span = { key: operation.key, isPrefix: operation.verb === 'delete-tree' };
-  await access.check(context, [{ span, writes: true }]);
+  const caller = await access.check(context, [{ span, writes: true }]);
+  await checkLockSessions(caller, [operation], sessions);
   const { failures } = await store.run([operation]);
   const error = failures.find(({ isError }) => isError);
   if (error !== undefined) throw new Refusal(500, error.text);

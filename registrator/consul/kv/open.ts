@@ -40,7 +40,12 @@ export function openKv(client: Client, { prefix, node, log, waits, callers, anyo
   const sessions = new Sessions(client, store, { node, log, onDamaged });
   const [changes, sessionChanges] = [root, SESSIONS_ROOT].map((one) => new Changes(client, one, log));
   const parts = { root, store, sessions, access, waits, changes: changes!, sessionChanges: sessionChanges! };
-  const routes = new Hono().route('/', kvRoutes(parts)).route('/', txnRoute(parts)).route('/', sessionRoutes(parts));
+  const routes = new Hono();
+  // A lock holder retries its failed query before it gives up. If each retry waited, its session could expire first.
+  routes.on('GET', ['/v1/kv/*', '/v1/session/*'], async (context, next) =>
+    parts.changes.isCutOff || parts.sessionChanges.isCutOff ? context.text('No cluster leader', 500) : next(),
+  );
+  routes.route('/', kvRoutes(parts)).route('/', txnRoute(parts)).route('/', sessionRoutes(parts));
   const close = async (): Promise<void> => {
     await Promise.all([sessions.close(), parts.changes.close(), parts.sessionChanges.close()]);
   };

@@ -2,6 +2,7 @@
 import { Refusal } from '../../api/refusal.ts';
 import { type Caller, keyAccess, prefixAccess } from '../access/caller.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
+import type { Operation } from './operations.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
@@ -24,6 +25,20 @@ export async function checkSession(
   if (isDecidedByLocks && (await caller.may(locked.map((key) => keyAccess(key, writes))))) return;
   if (await caller.may([keyAccess(sessionKey(session.id), writes)])) return;
   throw new Refusal(403, 'Permission denied: the session belongs to another user');
+}
+
+/** Locking a key with a session would let the caller manage that session. @throws Refusal */
+export async function checkLockSessions(
+  caller: Caller | undefined,
+  operations: readonly Operation[],
+  sessions: Sessions,
+): Promise<void> {
+  if (caller === undefined) return;
+  for (const id of new Set(operations.filter(({ verb }) => verb === 'lock').map(({ session }) => session))) {
+    const { session } = await sessions.get(id);
+    // Anybody can manage an anonymous session by omitting the token.
+    if (session !== undefined && session.owner !== '') await checkSession(caller, session, sessions, 'write');
+  }
 }
 
 /** Like Consul, filters the list instead of rejecting the request. */

@@ -4,7 +4,7 @@ import { get } from '../../../client/recipes/ops.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../core/wire/messages.ts';
 import type { OnDamaged } from './damaged.ts';
-import { delayKey, type Entry, entryOf, lockKey, readState, sessionKey, stateKey } from './entry.ts';
+import { delayKey, type Entry, entryOf, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
 import type { Base, Operation } from './operations.ts';
 import { getTree, packed, unpacked } from './requests.ts';
 import { readSession, type Session } from './session.ts';
@@ -13,10 +13,12 @@ interface Cell {
   readonly value: KeyValue | undefined;
   readonly state: KeyValue | undefined;
   readonly isLocked: boolean;
+  /** Whether `state` is unreadable. */
+  readonly isDamaged: boolean;
   readonly delay: KeyValue | undefined;
 }
 
-const EMPTY: Cell = { value: undefined, state: undefined, isLocked: false, delay: undefined };
+const EMPTY: Cell = { value: undefined, state: undefined, isLocked: false, isDamaged: false, delay: undefined };
 
 export class Snapshot implements Base {
   readonly revision: number;
@@ -55,7 +57,9 @@ export class Snapshot implements Base {
   }
 
   isDelayed(key: string): boolean {
-    return this.cell(key).delay !== undefined;
+    const { delay, isLocked, isDamaged } = this.cell(key);
+    // The holder of a lock with a damaged state is unknown, so nobody gets the lock until that session ends.
+    return delay !== undefined || (isLocked && isDamaged);
   }
 
   session(id: string): Session | undefined {
@@ -95,8 +99,8 @@ export async function readSnapshot(
     keys.map((key) => {
       const [[value], [state], locked, [delay]] = [next(), next(), next(), next()];
       // Reported here, because evaluating the snapshot has no side effects.
-      readState(state, onDamaged);
-      return [key, { value, state, isLocked: locked.length > 0, delay }];
+      const isDamaged = state !== undefined && readState(state, onDamaged) === NO_STATE;
+      return [key, { value, state, isLocked: locked.length > 0, isDamaged, delay }];
     }),
   );
   const sessions = new Map(ids.map((id) => [id, readSession(next()[0], onDamaged)]));

@@ -5,6 +5,7 @@ import { Refusal } from '../../api/refusal.ts';
 import { entryView, kvJson, parseWhole, WholeNumber } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';
 import { answerError, type KvParts, limitValues } from './parts.ts';
+import { checkLockSessions } from './session-access.ts';
 
 /** Consul's limit since release 1.15; it was 64 before. */
 const OPERATIONS_MAX = 128;
@@ -13,7 +14,7 @@ const FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session', 'namespace'
 /** What Consul adds to the answers of transactions that only read. */
 const READ_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLevel: '' };
 
-export function txnRoute({ root, store, access }: KvParts): Hono {
+export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
   const app = new Hono().basePath('/v1');
   app.onError(answerError);
   app.use('/txn', limitValues);
@@ -23,7 +24,7 @@ export function txnRoute({ root, store, access }: KvParts): Hono {
       span: { key, isPrefix: verb.endsWith('-tree') },
       writes: isWrite(verb),
     }));
-    await access.check(context, accesses);
+    await checkLockSessions(await access.check(context, accesses), operations, sessions);
     const { results, failures, revision } = await store.run(operations);
     const onlyReads = accesses.every(({ writes }) => !writes);
     const views = results.map(({ key, entry, withValue }) => {

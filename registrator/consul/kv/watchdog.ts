@@ -30,6 +30,7 @@ export class Watchdog {
   readonly #watch: GuardedWatch;
   readonly #signal: AbortSignal;
   #isRunning = false;
+  #isCutOff = false;
 
   constructor(client: KeyCalls, root: string, watch: GuardedWatch, signal: AbortSignal) {
     this.#client = client;
@@ -38,7 +39,12 @@ export class Watchdog {
     this.#signal = signal;
   }
 
-  /** Runs until no request is waiting, so an idle agent sends nothing. */
+  /** True from the moment an unreachable quorum has failed the waiters until it is reachable again. */
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
+  /** Runs until no request is waiting and the quorum is reachable, so an idle agent sends nothing. */
   start(): void {
     if (!this.#isRunning) void this.#run();
   }
@@ -49,15 +55,14 @@ export class Watchdog {
     let pauseMs = CONFIRM_INTERVAL_MS;
     for (;;) {
       await sleep(pauseMs, this.#signal);
-      if (this.#signal.aborted || !this.#watch.hasWaiters()) break;
+      if (this.#signal.aborted || !(this.#isCutOff || this.#watch.hasWaiters())) break;
       const startedMs = performance.now();
       const timeoutMs = Math.ceil(Math.min(READ_TIMEOUT_MS, Math.max(READ_TIMEOUT_MS / 2, deadlineMs - startedMs)));
       const result = await this.#check(timeoutMs);
       if (result === 'current') deadlineMs = startedMs + UNCONFIRMED_MS_MAX;
-      else if (performance.now() >= deadlineMs) {
-        this.#watch.failWaiters();
-        break;
-      }
+      const isOverdue = performance.now() >= deadlineMs;
+      if (isOverdue) this.#watch.failWaiters();
+      this.#isCutOff = isOverdue && result === 'unreachable';
       pauseMs = result === 'unreachable' ? RETRY_MS : CONFIRM_INTERVAL_MS;
     }
     this.#isRunning = false;
@@ -66,7 +71,8 @@ export class Watchdog {
   async #check(timeoutMs: number): Promise<'current' | 'behind' | 'unreachable'> {
     const delivered = this.#watch.revision();
     const revision = await confirmRevision(this.#client, this.#root, { timeoutMs, signal: this.#signal });
-    if (revision === undefined) return 'unreachable';
+    if (typeof revision !== 'number') return revision.kind === 'unreachable' ? 'unreachable' : 'behind';
+    this.#isCutOff = false;
     // A lower revision means that the store was restored from a backup.
     if (revision >= delivered && (await this.#reaches(revision))) return 'current';
     // A healthy watch gets no progress either while another watch on its stream starts at a future revision.

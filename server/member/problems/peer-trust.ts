@@ -6,6 +6,11 @@ import type { Problem } from './problem.ts';
 export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
   const [client, peer] = ['client', 'peer'].map((name) => sides.find(({ side }) => side === name)?.tls);
   if (client === undefined || peer === undefined) return [];
+  if ((client.credentials.ca ?? []).length > 0 && (peer.credentials.ca ?? []).length === 0) {
+    const text = 'clients need a certificate, but the peer port accepts anybody, who can then read and change all keys';
+    const remedy = 'Set --peer-trusted-ca-file to a CA that signs only members (docs/tls.md).';
+    return [{ name: 'peer_port_accepts_clients', severity: 'warning', text, remedy }];
+  }
   if (peer.policy.allowedCn.length > 0 || peer.policy.allowedHostname.length > 0) return [];
   const [clientCas, peerCas] = [client, peer].map(({ credentials: { ca = [] } }) =>
     ca.map((pem) => new X509Certificate(pem)),

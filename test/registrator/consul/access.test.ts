@@ -168,6 +168,14 @@ describe('sessions', () => {
     }
   });
 
+  it("cannot be taken over by locking a key with another user's session", async () => {
+    const id = await create('ann:pw');
+    const txn = [{ KV: { Verb: 'lock', Key: 'web/taken', Session: id } }];
+    expect(await status('bob:pw', ['PUT', `/v1/kv/web/taken?acquire=${id}`])).toBe(403);
+    expect(await status('bob:pw', ['PUT', '/v1/txn', txn])).toBe(403);
+    expect(await manage('bob:pw', id)).toEqual(DENIED);
+  });
+
   it('can be managed by users who may write all locked keys', async () => {
     const id = await create('ann:pw');
     await lock(id);
@@ -186,6 +194,16 @@ describe('sessions', () => {
     expect(await manage('ann:pw', id)).toEqual(ALLOWED);
   });
 
+  it('keep a lock whose state record is damaged', async () => {
+    const [holder, other] = [await create('ann:pw'), await create('ann:pw')];
+    await lock(holder);
+    await root.put(`/_roster/consul/keys/config/web/${holder}`, 'junk');
+    const acquire = async () => (await ask('ann:pw', ['PUT', `/v1/kv/web/${holder}?acquire=${other}`])).text;
+    expect(await acquire()).toBe('false\n');
+    await ask('ann:pw', ['PUT', `/v1/session/destroy/${holder}`]);
+    await expect.poll(acquire).toBe('true\n');
+  });
+
   it('keep their owner when a JWT is renewed', () => {
     const jwt = `e30.${Buffer.from('{"username":"ann"}').toString('base64url')}.signature`;
     expect(identityOf(jwt)).toBe(identityOf('ann:pw'));
@@ -199,6 +217,26 @@ it('authorizes a transaction that writes one key twice', async () => {
 
 it('rejects a token that cannot be sent to the store', async () => {
   expect((await agent.ask('GET', '/v1/kv/web/a?token=%0A')).status).toBe(403);
+});
+
+it('does not take an unknown form of Authorization for an anonymous request', async () => {
+  for (const authorization of ['guest:pw', 'Token guest:pw']) {
+    expect((await agent.ask('GET', '/v1/kv/web/a', undefined, { authorization })).status).toBe(403);
+  }
+});
+
+it("fails a request with a user's token until the agent has reached the store", async () => {
+  const relay = await startRelay(store.endpoint, false);
+  const cold = await start(relay.endpoint, 'h4');
+  onTestFinished(async () => {
+    await cold.stop({ kind: 'keep' });
+    await relay.close();
+  });
+  const register: Request = ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }];
+  const consulToken = '5f423562-aca1-53c3-e121-cb0eb2ea1cd3';
+  expect(await Promise.all([status('ann:pw', register, cold), status(consulToken, register, cold)])).toEqual([
+    500, 200,
+  ]);
 });
 
 describe('--api-require-token', () => {

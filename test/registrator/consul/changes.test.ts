@@ -60,7 +60,7 @@ describe('a waiting query', () => {
     void changes
       .after({ key: '/kv/lock', isPrefix: false }, 5, 60_000, new AbortController().signal)
       .then(settle, settle);
-    return { store, query };
+    return { store, query, changes };
   }
 
   it('outlasts a leader election, and leaves no load behind', async () => {
@@ -85,6 +85,19 @@ describe('a waiting query', () => {
     Object.assign(store, fault);
     await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX + CONFIRM_INTERVAL_MS);
     expect(query.outcome).toMatchObject({ status: 500, message: 'No cluster leader' });
+  });
+
+  it('leaves the agent cut off until the quorum is back', async () => {
+    const { store, changes } = setUp();
+    await vi.advanceTimersByTimeAsync(10_000);
+    store.hasLeader = false;
+    await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX - 2 * CONFIRM_INTERVAL_MS);
+    expect(changes.isCutOff).toBe(false);
+    await vi.advanceTimersByTimeAsync(600_000);
+    expect(changes.isCutOff).toBe(true);
+    store.hasLeader = true;
+    await vi.advanceTimersByTimeAsync(CONFIRM_INTERVAL_MS);
+    expect(changes.isCutOff).toBe(false);
   });
 
   it.each([

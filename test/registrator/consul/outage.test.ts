@@ -21,6 +21,8 @@ async function expectFailure({ expect, onTestFinished }: TestContext, endpoint: 
   await interrupt();
   for (const answer of await Promise.all(queries)) expect(answer).toEqual({ status: 500, text: 'No cluster leader' });
   expect(await leader()).toBe('');
+  // A retry fails before it reaches its route, which would reject the missing key name, so it cannot wait for the store.
+  await expect.poll(() => agent.ask('GET', '/v1/kv/')).toEqual({ status: 500, text: 'No cluster leader' });
   return { agent, leader };
 }
 

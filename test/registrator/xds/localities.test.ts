@@ -23,6 +23,10 @@ describe('the instances of a service for gRPC', () => {
     expect(arranged(instances)).toEqual(equal);
   });
 
+  it('share a locality if their zones are sent as the same bytes', () => {
+    expect(arranged([instance('1', { zone: '\ud801' }), instance('2', { zone: '\ud802' })])).toHaveLength(1);
+  });
+
   it('have weights: equal ones share a locality', () => {
     const instances = [instance('1', { weight: 3 }), instance('2'), instance('3', { weight: 3 })];
     expect(arranged(instances)).toEqual(['0 - 6: 10.0.0.1:80 10.0.0.3:80', '0 - 1: 10.0.0.2:80']);
