@@ -12,6 +12,8 @@ import { checkPem, type Pem } from './pem.ts';
 const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
 type PemField = (typeof PEM_FIELDS)[number];
 
+export type TlsPaths = { readonly [Field in PemField]?: string | undefined };
+
 export interface ReloadOptions {
   /**
    * Called once per problem when the files have become unusable, for example halfway through a renewal. The previous
@@ -30,14 +32,7 @@ export interface TlsFileOptions extends ReloadOptions {
 const LABELS = { ca: 'the CA certificate', cert: 'the client certificate', key: 'the private key' };
 
 /** Reads the files now and for each new connection. Empty paths are skipped. Throws if a file is unreadable now. */
-export function readTlsFiles(
-  paths: { readonly [Field in PemField]?: string | undefined },
-  { labels = LABELS, check, onProblem }: TlsFileOptions = {},
-): Pem {
-  // Callers in JavaScript have no compiler, and a misspelled `ca` would trust the system's CAs.
-  if (typeof paths !== 'object' || paths === null || Object.keys(paths).some((name) => !Object.hasOwn(LABELS, name))) {
-    throw otherError(GrpcStatus.INVALID_ARGUMENT, 'readTlsFiles takes an object with the paths ca, cert and key');
-  }
+export function readTlsFiles(paths: TlsPaths, { labels = LABELS, check, onProblem }: TlsFileOptions = {}): Pem {
   const files = PEM_FIELDS.flatMap((field) => {
     const path = paths[field];
     return path ? [{ field, read: fileReader(path, labels[field]) }] : [];

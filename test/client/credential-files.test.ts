@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { readPasswordFile, readTlsFiles } from '../../client/index.ts';
+import * as hostFiles from '../../host/credential-files.ts';
 import { locateEngine } from '../../host/docker/locate.ts';
 import { pem } from '../peer-transport/certificates.ts';
 
@@ -43,7 +44,7 @@ it("keeps the previous pair if the caller's check rejects the renewed one", () =
   const check = () => {
     throw new Error('it has a common name');
   };
-  const { reload } = readTlsFiles(paths, { check, onProblem });
+  const { reload } = hostFiles.readTlsFiles(paths, { check, onProblem });
   write('cert', pem.guest.cert);
   write('key', pem.guest.key);
   expect(String(reload!().cert)).toBe(pem.member.cert);

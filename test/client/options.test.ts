@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import * as browser from '../../client/browser/index.ts';
 import * as rosterd from '../../client/index.ts';
@@ -35,6 +36,7 @@ const job = async () => {
   await queue.put('a');
   return queue.take();
 };
+const ONE_LINE_FILE = fileURLToPath(new URL('password.txt', import.meta.url));
 const fill = { port: 1, address: '10.0.0.1', id: 'a' };
 
 const exported: Record<string, Call | string> = {
@@ -48,6 +50,8 @@ const exported: Record<string, Call | string> = {
   connect: (options) => rosterd.connect({ ...options }).close(),
   key: (options) => rosterd.key('a').put('1', options),
   prefix: NONE,
+  readTlsFiles: (options) => rosterd.readTlsFiles({}, options),
+  readPasswordFile: (options) => rosterd.readPasswordFile(ONE_LINE_FILE, options),
   acquireLock: (options) => rosterd.acquireLock(client, 'a', options).then((lock) => lock.release()),
   acquireReadLock: (options) => rosterd.acquireReadLock(client, 'a', options).then((lock) => lock.release()),
   acquireWriteLock: (options) => rosterd.acquireWriteLock(client, 'a', options).then((lock) => lock.release()),
