@@ -34,7 +34,7 @@ const status = async (token: string, request: Request, at = agent) => (await ask
 beforeAll(async () => {
   store = await startRoster(['--bcrypt-cost', '4']);
   const commands = ['user add root:pw', 'user grant-role root root', 'user add guest:pw', 'role add web'];
-  for (const user of ['ann', 'bob']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
+  for (const user of ['ann', 'bob', 'eve']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
   for (const prefix of ['/config/web/', '/catalog/web/'])
     commands.push(`role grant-permission web readwrite ${prefix} --prefix`);
   for (const command of [...commands, 'auth enable']) {
@@ -83,7 +83,8 @@ describe('services', () => {
       ['DELETE', '/services/web/w'],
     ];
     for (const request of requests) {
-      for (const token of ['guest:pw', 'ann:wrong']) expect(await status(token, request), request[1]).toBe(403);
+      // Failed logins throttle their user, so no other test logs in as eve.
+      for (const token of ['guest:pw', 'eve:wrong']) expect(await status(token, request), request[1]).toBe(403);
       await expect.poll(async () => [request, await status('ann:pw', request)]).toEqual([request, 200]);
     }
   });
