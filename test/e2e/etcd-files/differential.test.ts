@@ -101,7 +101,10 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
     const random = new Prng(seed);
     const signal = seed % 3 === 0 ? 'SIGTERM' : 'SIGKILL';
     const etcd = await startEtcd(binary, [
-      ...['--bcrypt-cost=4', '--heartbeat-interval=10', '--election-timeout=100', '--strict-reconfig-check=false'],
+      '--bcrypt-cost=4',
+      '--heartbeat-interval=10',
+      '--election-timeout=100',
+      '--strict-reconfig-check=false',
       // Leaves as many entries as possible to the replay.
       '--backend-batch-interval=1h',
       `--snapshot-count=${seed % 2 === 0 ? 20 + random.int(80) : 100_000}`,

@@ -242,8 +242,23 @@ it("fails a request with a user's token until the agent has reached the store", 
 
 describe('--api-require-token', () => {
   const command = (endpoint: string, ...flags: string[]) => [
-    ...[rosterMain, 'registrator', '--no-docker', '--endpoints', endpoint, '--user', 'root:pw', '--layout', 'json'],
-    ...['--hostname', 'h3', '--ip', '10.0.0.7', '--consul-kv', '/config', '--api-require-token', ...flags],
+    rosterMain,
+    'registrator',
+    '--no-docker',
+    '--endpoints',
+    endpoint,
+    '--user',
+    'root:pw',
+    '--layout',
+    'json',
+    '--hostname',
+    'h3',
+    '--ip',
+    '10.0.0.7',
+    '--consul-kv',
+    '/config',
+    '--api-require-token',
+    ...flags,
   ];
   async function launch(endpoint: string) {
     const [api, listen] = [await freePort(), await freePort()];
