@@ -92,10 +92,7 @@ export class FollowedReleases {
     this.#skipped.flush();
   }
 
-  /**
-   * The state with the values that this program should try, or why they are unreadable; undefined if those for everyone
-   * are its own.
-   */
+  /** The state with the canary's values, or why they are unreadable; undefined if this instance is not a canary. */
   async trialOf(snapshot: Snapshot, signal: AbortSignal): Promise<Snapshot | Error | undefined> {
     if (this.#due.every(({ trial }) => trial === undefined)) return undefined;
     const layers = [...snapshot.layers];
