@@ -1,24 +1,53 @@
+import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
-import { slowTests } from './test/support/slow-tests.ts';
+import { fastPool, slowPool } from './test/support/runner/pool.ts';
+import { slowTests } from './test/support/runner/slow-tests.ts';
+import { trackAwaits } from './test/support/runner/track-awaits.ts';
+import { byTier, setting, tierOr } from './test/support/tier.ts';
 
 const slow = slowTests();
+const cores = availableParallelism();
+const timeouts = (ms: number) => {
+  const limit = byTier({ ci: ms, soak: 30 * ms });
+  return { testTimeout: limit, hookTimeout: limit };
+};
 
 export default defineConfig({
+  plugins: [trackAwaits()],
   test: {
     projects: [
-      { extends: true, test: { name: 'fast', include: ['test/**/*.test.ts'], exclude: slow } },
-      // These tests wait for processes and timers half of the time.
-      { extends: true, test: { name: 'slow', include: slow, maxWorkers: 3, sequence: { groupOrder: 1 } } },
+      {
+        extends: true,
+        test: {
+          name: 'fast',
+          include: ['test/**/*.test.ts'],
+          exclude: slow,
+          env: { ROSTER_TEST_TIER: tierOr('quick') },
+          pool: fastPool,
+          maxWorkers: Math.min(cores + 1, 8),
+          ...timeouts(60_000),
+        },
+      },
+      {
+        extends: true,
+        test: {
+          name: 'slow',
+          include: slow,
+          pool: slowPool,
+          // These tests wait for processes and timers half of the time.
+          maxWorkers: Math.min(2 * cores, 8),
+          sequence: { groupOrder: 1 },
+          ...timeouts(120_000),
+        },
+      },
     ],
-    setupFiles: ['./test/support/setup.ts'],
-    pool: 'forks',
-    maxWorkers: 2,
-    // Two workers share two cores with the clusters that other tests start, on a machine that may be busy as well.
-    testTimeout: 240_000,
-    hookTimeout: 240_000,
-    // On a busy machine, a test with real processes may fail once. Retries are reported (plain-reporter.ts).
-    retry: Number(process.env.ROSTER_TEST_RETRIES ?? 0),
-    expect: { poll: { timeout: 60_000 } },
-    reporters: ['default', './test/support/plain-reporter.ts'],
+    runner: './test/support/runner/runner.ts',
+    setupFiles: ['./test/support/runner/setup.ts'],
+    // Files share a process, because loading the modules again takes longer than most tests.
+    isolate: false,
+    // On a busy machine, a test with real processes may fail once. Retries are reported.
+    retry: setting('ROSTER_TEST_RETRIES', 0),
+    expect: { poll: { timeout: 45_000 } },
+    reporters: ['default', './test/support/runner/reporter.ts'],
   },
 });

@@ -4,6 +4,7 @@ import { CollectedPairs, KEPT_LIMIT_MAX } from '../../core/apply/collected-pairs
 import { arranged } from '../../core/apply/range.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
+import { runs } from '../support/tier.ts';
 
 /** Collects `kvs` in slices of `slice` pairs and returns what the response has of them. */
 function collected(request: m.RangeRequest, kvs: readonly m.KeyValue[], slice: number) {
@@ -49,7 +50,7 @@ it('gives the same pairs in the same order as if all had been sorted at once', (
       expect(result.kvs).toEqual(expected.kvs.map((kv) => decode(m.KeyValue, encode(m.KeyValue, kv))));
       expect(result.more).toBe(expected.more);
     }),
-    { numRuns: 1000 },
+    { numRuns: runs(1000) },
   );
 });
 

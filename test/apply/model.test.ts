@@ -6,6 +6,7 @@ import { checkTxn, TXN_OPS_MAX } from '../../core/rpc/validate.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import type * as m from '../../core/wire/messages.ts';
 import { InternalRequest } from '../../core/wire/stored.ts';
+import { runs } from '../support/tier.ts';
 import { bytes, compare, deleteRequest, Harness, putRequest, rangeRequest } from './harness.ts';
 import { Model, refused } from './model.ts';
 
@@ -164,7 +165,7 @@ it('the state machine answers random requests like the model, across compactions
       const everything = rangeRequest('\0', { range_end: '\0' });
       expect(plain(h.machine.range(everything))).toEqual(plain(model.range(everything)));
     }),
-    { numRuns: 400, seed: 5 },
+    { numRuns: runs(400), seed: 5 },
   );
   // The generator must reach all these cases often enough.
   expect(seen.txns).toBeGreaterThan(1_000);

@@ -12,6 +12,7 @@ import { defaults, encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { MemberChange } from '../../core/wire/stored.ts';
 import { MemoryBackend } from '../../server/storage/memory/memory-backend.ts';
+import { runs } from '../support/tier.ts';
 import { bytes, Harness, ManualClock, success } from './harness.ts';
 
 /** All rows except the snapshot mark. */
@@ -180,7 +181,7 @@ describe('a snapshot', () => {
           expect(rowsOf(target.backend)).toEqual(rowsOf(source.backend));
         },
       ),
-      { numRuns: 150 },
+      { numRuns: runs(150) },
     );
   });
 
@@ -480,7 +481,7 @@ describe('installing a snapshot', () => {
           outcomes.failed++;
         }
       }),
-      { numRuns: 3000 },
+      { numRuns: runs(3000) },
     );
     expect(Math.min(outcomes.refused, outcomes.failed, outcomes.installed)).toBeGreaterThan(100);
   });

@@ -10,6 +10,7 @@ import {
   TXN_OPS_MAX,
 } from '../../core/rpc/validate.ts';
 import type { RequestOp } from '../../core/wire/messages.ts';
+import { runs } from '../support/tier.ts';
 import { codeOf, compare, del, deleteRequest, get, put, putRequest, rangeRequest, txn, txnRequest } from './harness.ts';
 
 const limits = { maxTxnOps: TXN_OPS_MAX };
@@ -207,7 +208,7 @@ describe('keys changed twice in one transaction', () => {
         seen[expected ? 'overlap' : 'fine']++;
         expect(changesOverlap(ops)).toBe(expected);
       }),
-      { numRuns: 2_000, seed: 11 },
+      { numRuns: runs(2_000), seed: 11 },
     );
     expect(Math.min(seen.overlap, seen.fine)).toBeGreaterThan(200);
   });

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Permit } from '../../core/auth/permit.ts';
 import { keyRange, RangeSet } from '../../core/auth/ranges.ts';
 import { PermissionType, type Role } from '../../core/wire/messages.ts';
+import { runs } from '../support/tier.ts';
 
 const set = (...ranges: [string, string][]) =>
   new RangeSet(ranges.map(([key, end]) => keyRange(key, end)).filter((range) => range !== undefined));
@@ -102,7 +103,7 @@ describe('the permissions of several roles', () => {
           else expect(may).toBe(all && endless);
         }
       }),
-      { numRuns: 3000 },
+      { numRuns: runs(3000) },
     );
   });
 

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../core/errors.ts';
 import { encodeMetaPage, PageType, readUint64 } from '../../server/storage/bbolt/format.ts';
 import type { BboltReader } from '../../server/storage/bbolt/reader.ts';
+import { runs } from '../support/tier.ts';
 import { databaseFile, readerOf } from './database.ts';
 
 const PAGE = 4096;
@@ -65,7 +66,7 @@ describe('a database file', () => {
       fc.property(content, (written) => {
         expect(contentOf(readerOf(file(written)))).toEqual(written);
       }),
-      { numRuns: 60 },
+      { numRuns: runs(60) },
     );
   });
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BadPatternError, compileGlob, GLOB_CACHE_MAX } from '../../text/glob.ts';
+import { runs } from '../support/tier.ts';
 
 /** Pattern, text, and whether Go's path.Match accepts them. */
 const cases: readonly [string, string, boolean][] = [
@@ -67,7 +68,7 @@ describe('glob', () => {
         const source = pattern.replaceAll('*', '[^/]*').replaceAll('?', '[^/]');
         expect(compileGlob(pattern).match(text)).toBe(new RegExp(`^${source}$`).test(text));
       }),
-      { numRuns: 3_000 },
+      { numRuns: runs(3_000) },
     );
   });
 

@@ -7,6 +7,7 @@ import { effectivePrefix, inScope, mergeScopes, normalPath, rangesWith } from '.
 import { textToBytes } from '../../text/byte-text.ts';
 import { compileGlob } from '../../text/glob.ts';
 import { cleanPath, compareText, sortText } from '../../text/go-path.ts';
+import { runs } from '../support/tier.ts';
 
 const segment = fc.constantFrom('a', 'b', 'ab', 'a-b', 'a.b', '__proto__', 'constructor', 'é');
 const key = fc.array(segment, { minLength: 1, maxLength: 4 }).map((parts) => `/${parts.join('/')}`);
@@ -88,7 +89,7 @@ describe('the key tree', () => {
           expect(ask(new Reader(tree, prefix, scopes), name, text)).toBe(ask(naive(model, prefix, scopes), name, text));
         },
       ),
-      { numRuns: 2_000 },
+      { numRuns: runs(2_000) },
     );
   });
 
@@ -117,7 +118,7 @@ describe('the key tree', () => {
           if (before !== after) expect(found).toContain('it');
         },
       ),
-      { numRuns: 3_000 },
+      { numRuns: runs(3_000) },
     );
   });
 
@@ -181,7 +182,7 @@ describe('scopes', () => {
         expect(holding.some((range) => range.scopes.some((held) => inScope(held, name)))).toBe(wanted);
         for (const [i, range] of ranges.slice(1).entries()) expect(ranges[i]!.end <= range.start).toBe(true);
       }),
-      { numRuns: 1_000 },
+      { numRuns: runs(1_000) },
     );
   });
 
@@ -194,7 +195,7 @@ describe('scopes', () => {
         const outer = scopes.filter((one) => !scopes.some((other) => other !== one && inScope(other, one)));
         expect(ranges.flatMap((range) => range.scopes).sort()).toEqual([...new Set(outer)].sort());
       }),
-      { numRuns: 1_000 },
+      { numRuns: runs(1_000) },
     );
   });
 

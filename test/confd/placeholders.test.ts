@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fillCommand } from '../../confd/reload/placeholders.ts';
 import { requirePeers } from '../support/peers.ts';
+import { setting } from '../support/tier.ts';
 
 let folder: string;
 beforeAll(async () => {
@@ -53,7 +54,7 @@ const SAMPLES = [
   '`touch MARK`',
   "a'b; touch MARK; '",
   '"; touch MARK; "',
-  ...fc.sample(segment, { numRuns: 20, seed: Number(process.env.FC_SEED ?? 2026) }),
+  ...fc.sample(segment, { numRuns: 20, seed: setting('FC_SEED', 2026) }),
 ];
 
 describe.each(['dash', 'bash', 'busybox'] as const)('a path in a command for %s', (shell) => {

@@ -9,6 +9,7 @@ import {
 } from '../../core/mvcc/backend.ts';
 import { AssertionError } from '../../core/util/assert.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../core/util/bytes.ts';
+import { runs } from '../support/tier.ts';
 
 /** A place where a backend lives; `open` after a close finds what was committed. */
 export interface BackendPlace {
@@ -477,7 +478,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
           }
           await last;
         }),
-        { numRuns: 60 },
+        { numRuns: runs(60) },
       );
     });
   });

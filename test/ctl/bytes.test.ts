@@ -7,6 +7,7 @@ import { exactInput } from '../../ctl/input.ts';
 import { run } from '../../ctl/run.ts';
 import { bytesToText } from '../../text/byte-text.ts';
 import { type RunningRoster, rosterctlMain, startRoster } from '../support/roster.ts';
+import { runs } from '../support/tier.ts';
 
 /** Keys that become the same one if U+FFFD replaces their last byte. */
 const [FE, FF] = [Buffer.from('k\xfe', 'latin1'), Buffer.from('k\xff', 'latin1')];
@@ -89,7 +90,7 @@ describe('bytes that are not UTF-8', () => {
         expect(stdout).toEqual(Buffer.concat([key, Buffer.from('\n'), value, Buffer.from('\n')]));
       }),
       {
-        numRuns: 6,
+        numRuns: runs(6),
         examples: [
           [FE, FF],
           [Buffer.from('\ufffd'), Buffer.from('\ufffd\xff', 'latin1')],

@@ -12,6 +12,7 @@ import { entryText, headText, TAIL_TEXT } from '../../ctl/state/export-text.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { startRoster } from '../support/roster.ts';
+import { runs } from '../support/tier.ts';
 import { fill } from './fill.ts';
 import { type RunOptions, rosterctl } from './run-ctl.ts';
 
@@ -47,7 +48,7 @@ describe('the export format', () => {
           kvs.map(({ key, value, lease: id }) => ({ key, value: Buffer.from(value), lease: id })),
         );
       }),
-      { numRuns: 50 },
+      { numRuns: runs(50) },
     );
   });
 

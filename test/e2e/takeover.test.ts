@@ -8,12 +8,13 @@ import { Ledger } from '../support/ledger.ts';
 import { Contained, type Namespace, requireNamespaces } from '../support/namespaces.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
+import { setting } from '../support/tier.ts';
 
 /**
  * A rolling deployment on one volume: the new container starts while the old one still serves. `ROSTER_TAKEOVERS` sets
  * the number of rounds.
  */
-const TAKEOVERS = Number(process.env.ROSTER_TAKEOVERS ?? 2);
+const TAKEOVERS = setting('ROSTER_TAKEOVERS', 2);
 const WRITERS = 16;
 const WAITING = /in use by .*: waiting until it ends/;
 const SERVING = 'serving clients';

@@ -4,23 +4,24 @@
  * only the input that a report names.
  */
 import { describe, expect, it } from 'vitest';
+import { runs, setting } from '../support/tier.ts';
 import { fileTargets } from './file-targets.ts';
 import { http2Targets } from './http2-targets.ts';
 import { restore } from './restore-target.ts';
 import { fuzz } from './runner.ts';
 import { wireTargets } from './wire-targets.ts';
 
-const LONG = Number(process.env.ROSTER_FUZZ_EXECUTIONS ?? 0);
-const SEED = Number(process.env.ROSTER_FUZZ_SEED ?? 20_261_122_000_000);
+const LONG = setting('ROSTER_FUZZ_EXECUTIONS', 0);
+const SEED = setting('ROSTER_FUZZ_SEED', 20_261_122_000_000);
 const [REPLAY, REPLAY_SEED] = (process.env.ROSTER_FUZZ_REPLAY ?? '').split(':');
 const targets = [...wireTargets, ...http2Targets, ...fileTargets, restore];
 
 describe('parsers and servers with mutated input', () => {
   for (const target of targets) {
-    const executions = LONG > 0 ? Math.ceil(LONG * target.share) : target.executions;
+    const executions = LONG > 0 ? Math.ceil(LONG * target.share) : runs(target.executions);
     it.skipIf(REPLAY !== '' && REPLAY !== target.name)(
       `neither crash nor hang: ${target.name}`,
-      { timeout: 7_200_000 },
+      LONG > 0 ? { timeout: 0 } : {},
       async () => {
         const replayed = REPLAY === target.name;
         const report = await fuzz(target, replayed ? Number(REPLAY_SEED) : SEED, replayed ? 1 : executions);

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { DEADLINE_TICK_MS, Deadlines, parseTimeout, Timed } from '../../grpc/server/deadlines.ts';
+import { runs } from '../support/tier.ts';
 
 class Alarm extends Timed {
   rangAtMs: number | undefined;
@@ -61,7 +62,7 @@ describe('Deadlines', () => {
           expect(deadlines.size).toBe(0);
         },
       ),
-      { numRuns: 60 },
+      { numRuns: runs(60) },
     );
   });
 

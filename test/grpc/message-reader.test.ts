@@ -2,6 +2,7 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssemblyMemory, MessageReader } from '../../grpc/server/message-reader.ts';
+import { runs } from '../support/tier.ts';
 import { prefixed } from './rig.ts';
 
 const BYTES_MAX = 100_000;
@@ -44,7 +45,7 @@ describe('MessageReader', () => {
           expect(memory.bytes).toBe(0);
         },
       ),
-      { numRuns: 200 },
+      { numRuns: runs(200) },
     );
   });
 

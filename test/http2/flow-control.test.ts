@@ -3,6 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { ErrorCode, Flag, FrameType, frame, readUint32, Setting } from '../../grpc/http2/frames.ts';
 import { HTTP2_DEFAULTS } from '../../grpc/http2/limits.ts';
 import type { Http2Stream } from '../../grpc/http2/stream.ts';
+import { runs } from '../support/tier.ts';
 import { Client, data, destroyClients, headers, open, record, rst, settings, settle, windowUpdate } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
@@ -288,7 +289,7 @@ describe('sending', () => {
           client.destroy();
         },
       ),
-      { numRuns: 50 },
+      { numRuns: runs(50) },
     );
   });
 });

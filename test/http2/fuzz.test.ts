@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CLIENT_PREFACE, Flag, FrameType, frame } from '../../grpc/http2/frames.ts';
 import { HpackEncoder } from '../../grpc/http2/hpack.ts';
+import { runs } from '../support/tier.ts';
 import { Client, destroyClients, POST, REQUEST, type Recorded, record, settings, settle } from './support.ts';
 
 afterEach(destroyClients);
@@ -105,7 +106,7 @@ describe('random HTTP/2 frames', () => {
           expect(client.connection.queuedBytes).toBe(0);
         },
       ),
-      { numRuns: 600 },
+      { numRuns: runs(600) },
     );
     expect(survived).toBeGreaterThan(5); // otherwise the frames are too random to get past the first errors
   });

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { HeaderField, HeaderList } from '../../grpc/http2/header-list.ts';
 import { encodeHeaderBlock, HpackDecoder, HpackEncoder, HpackError } from '../../grpc/http2/hpack.ts';
 import { huffmanDecode, huffmanEncode, huffmanLength } from '../../grpc/http2/huffman.ts';
+import { runs } from '../support/tier.ts';
 import { hex } from './support.ts';
 
 const LIST_BYTES_MAX = 16 * 1024;
@@ -229,7 +230,7 @@ describe('encoder and decoder', () => {
           expect(error).toBeInstanceOf(HpackError);
         }
       }),
-      { numRuns: 2000 },
+      { numRuns: runs(2000) },
     );
   });
 });

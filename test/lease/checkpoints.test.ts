@@ -9,6 +9,7 @@ import {
 import { Lessor } from '../../core/lease/lessor.ts';
 import type { LeaseCheckpoint } from '../../core/wire/stored.ts';
 import { MemoryBackend } from '../../server/storage/memory/memory-backend.ts';
+import { runs } from '../support/tier.ts';
 
 class Clock {
   now = 50_000;
@@ -304,7 +305,7 @@ it('random changes of leader and lost entries never end a lease before the time 
         }
       }
     }),
-    { numRuns: 500, seed: 11 },
+    { numRuns: runs(500), seed: 11 },
   );
   // The random runs must include expiries and reduced TTLs.
   expect(expiries).toBeGreaterThan(100);

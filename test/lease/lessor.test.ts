@@ -11,6 +11,7 @@ import {
 } from '../../core/lease/lessor.ts';
 import { EXPIRIES_PER_SECOND_MAX } from '../../core/lease/spread.ts';
 import { MemoryBackend, MemoryDisk } from '../../server/storage/memory/memory-backend.ts';
+import { runs } from '../support/tier.ts';
 
 class Fixture {
   now = 5_000;
@@ -314,7 +315,7 @@ it('random operations never expire a lease early and never miss an expiry', () =
         expiries += named.length;
       }
     }),
-    { numRuns: 300, seed: 3 },
+    { numRuns: runs(300), seed: 3 },
   );
   expect(expiries).toBeGreaterThan(300);
 });

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk, type Survives } from '../support/memory-disk.ts';
+import { runs } from '../support/tier.ts';
 import { Driver } from './model.ts';
 
 /** Power or the process fails at every point of random histories, in many ways at each. */
@@ -94,7 +95,7 @@ describe('crashes', () => {
           driver.check(driver.disk.afterPowerLoss(chance));
         }
       }),
-      { numRuns: 100 },
+      { numRuns: runs(100) },
     );
   });
 });

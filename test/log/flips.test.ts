@@ -4,10 +4,11 @@
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../core/util/prng.ts';
+import { TIER, runs } from '../support/tier.ts';
 import { BigLog, type Outcome, SEGMENT_BYTES } from './big-log.ts';
 
-const FULL = process.env.LOG_STATES === 'full';
-const TIMEOUT = { timeout: 3_600_000 };
+const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
+const TIMEOUT = FULL ? { timeout: 3_600_000 } : {};
 
 type Counts = Record<Outcome, number>;
 
@@ -57,7 +58,7 @@ for (const closed of [true, false]) {
         else {
           const random = new Prng(i + 1);
           for (let bit = 0; bit < 64 * 8; bit += 5) flip(log, name, bit, counts);
-          for (let n = 0; n < 400; n++) flip(log, name, random.int(SEGMENT_BYTES * 8), counts);
+          for (let n = 0; n < runs(400); n++) flip(log, name, random.int(SEGMENT_BYTES * 8), counts);
           if (name === last) for (let bit = from * 8; bit < to * 8; bit += 501) flip(log, name, bit, counts);
         }
         tell(`bits of segment ${i + 1}`, counts);

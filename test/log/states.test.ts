@@ -9,12 +9,13 @@ import { openWal } from '../../core/log/open.ts';
 import type { Wal } from '../../core/log/wal.ts';
 import { Prng } from '../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk } from '../support/memory-disk.ts';
+import { TIER, setting } from '../support/tier.ts';
 import { crashStates, DRAWS, type Stale } from './crash-states.ts';
 import { Driver } from './model.ts';
 import { append, close, entry, NONE, recovered } from './rig.ts';
 
-const FULL = process.env.LOG_STATES === 'full';
-const SEEDS = Number(process.env.LOG_SEEDS ?? (FULL ? 12 : 1));
+const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
+const SEEDS = setting('LOG_SEEDS', FULL ? 12 : 1);
 /** One in this many of the crashed disks is opened again, with further crashes meanwhile. */
 const OPENED_ONE_IN = FULL ? 3 : 12;
 const AGAIN_DRAWS = FULL ? 8 : 0;
@@ -107,9 +108,7 @@ class Run {
 
 describe('a crash after any disk operation', () => {
   for (const pageBytes of [512, 4096]) {
-    it(`loses nothing acknowledged with pages of ${pageBytes} bytes, and the log stays writable`, {
-      timeout: 3_600_000,
-    }, () => {
+    it(`loses nothing acknowledged with pages of ${pageBytes} bytes, and the log stays writable`, FULL ? { timeout: 3_600_000 } : {}, () => {
       const seen = new Set<DiskOperation['kind']>();
       let states = 0;
       let opened = 0;

@@ -10,6 +10,7 @@ import {
 } from '../../core/membership/rules.ts';
 import type { Member } from '../../core/wire/messages.ts';
 import type { MemberChange } from '../../core/wire/stored.ts';
+import { runs } from '../support/tier.ts';
 
 type Change = Omit<MemberChange, 'id'>;
 
@@ -179,7 +180,7 @@ it('the strict rules never allow a change that leaves no quorum of active member
       if (voters.length === 1 || (what.promote !== undefined && down.includes(what.promote))) return;
       expect(up(after)).toBeGreaterThan(after.length / 2);
     }),
-    { numRuns: 2_000 },
+    { numRuns: runs(2_000) },
   );
 });
 

@@ -7,6 +7,7 @@ import { MvccStore } from '../../core/mvcc/store.ts';
 import { EMPTY_BYTES } from '../../core/util/bytes.ts';
 import { type Author, AuthorKind } from '../../core/wire/history.ts';
 import { MemoryBackend, MemoryDisk } from '../../server/storage/memory/memory-backend.ts';
+import { runs } from '../support/tier.ts';
 import { LeaseMap } from './model.ts';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -116,7 +117,7 @@ describe('the authors of revisions', () => {
         for (const each of steps) run.take(each);
         run.check();
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   }, 60_000);
 

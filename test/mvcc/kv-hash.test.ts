@@ -5,6 +5,7 @@ import { HASH_SLICE_BYTES, HASH_SLICE_ROWS, type KvHash, type KvHashResult } fro
 import { MvccStore } from '../../core/mvcc/store.ts';
 import { crc32c } from '../../core/util/crc32.ts';
 import { MemoryBackend, MemoryDisk } from '../../server/storage/memory/memory-backend.ts';
+import { runs } from '../support/tier.ts';
 
 const NO_LEASES = { has: () => false, attach: () => {}, detach: () => {} };
 
@@ -193,7 +194,7 @@ describe('HashKV', () => {
           for (const f of [idle, slow, ever]) expect(f.hash(at)).toEqual(expected);
         }
       }),
-      { numRuns: 120 },
+      { numRuns: runs(120) },
     );
   });
 

@@ -5,6 +5,7 @@ import { pairHead } from '../../core/mvcc/pairs.ts';
 import { toByteString } from '../../core/util/bytes.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { KeyValue } from '../../core/wire/messages.ts';
+import { runs } from '../support/tier.ts';
 
 const revision = fc.maxSafeNat();
 const pair = fc.record({
@@ -47,7 +48,7 @@ describe('the head of a stored pair', () => {
         if (at < bytes.length) bytes[at] = byte;
         expect(outcome(() => pairHead(bytes))).toEqual(outcome(() => decodedHead(bytes)));
       }),
-      { numRuns: 500 },
+      { numRuns: runs(500) },
     );
   });
 });

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Harness } from '../apply/harness.ts';
+import { runs } from '../support/tier.ts';
 
 /** The size of the live and the superseded rows in the backend, counted row by row. */
 function counted(h: Harness): { live: number; history: number } {
@@ -62,7 +63,7 @@ describe('the bytes of a store', () => {
           expect(h.machine.store.bytes).toEqual(counted(h));
         }
       }),
-      { numRuns: 100 },
+      { numRuns: runs(100) },
     );
   });
 

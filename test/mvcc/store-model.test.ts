@@ -7,6 +7,7 @@ import { encode } from '../../core/wire/binary.ts';
 import { encodedOf } from '../../core/wire/encoded.ts';
 import { KeyValue } from '../../core/wire/messages.ts';
 import { MemoryBackend, MemoryDisk } from '../../server/storage/memory/memory-backend.ts';
+import { runs } from '../support/tier.ts';
 import { LeaseMap, Model, plain } from './model.ts';
 
 /** Random histories on a real store and on the naive model, compared after every step. */
@@ -186,7 +187,7 @@ describe('MvccStore against the model', () => {
           run.checkEvents(Math.max(1, run.model.compacted), 2, () => true);
         },
       ),
-      { numRuns: 400 },
+      { numRuns: runs(400) },
     );
   });
 
@@ -208,7 +209,7 @@ describe('MvccStore against the model', () => {
         run.checkEvents(Math.max(1, run.model.compacted), 5, () => true);
         run.checkRows();
       }),
-      { numRuns: 150 },
+      { numRuns: runs(150) },
     );
   });
 });

@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../support/tier.ts';
 import { Bench } from './world.ts';
 
 type Action =
@@ -115,7 +116,7 @@ describe('crashes and restarts of one member', () => {
         for (const step of steps) run.act(step);
         run.end();
       }),
-      { numRuns: 400, seed: 20_260_101 },
+      { numRuns: runs(400), seed: 20_260_101 },
     );
   });
 });

@@ -17,10 +17,11 @@ import { Prng } from '../../core/util/prng.ts';
 import type { PutResponse } from '../../core/wire/messages.ts';
 import { MemoryDisk as BackendDisk, MemoryBackend } from '../../server/storage/memory/memory-backend.ts';
 import { MemoryDisk as LogDisk } from '../support/memory-disk.ts';
+import { runs, setting } from '../support/tier.ts';
 import { member, put } from './world.ts';
 
-const SEEDS = Number(process.env.NODE_SEEDS ?? 60);
-const FIRST_SEED = Number(process.env.NODE_FROM ?? 1);
+const SEEDS = setting('NODE_SEEDS', runs(60));
+const FIRST_SEED = setting('NODE_FROM', 1);
 const STEPS = 400;
 const TURNS_MAX = 10_000;
 const IDENTITY = { clusterId: 7n, memberId: 1n, nonce: 99n };

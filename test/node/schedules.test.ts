@@ -1,9 +1,10 @@
 /** Results are true whatever the network and the disks do: the random runs of random-run.ts. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs, setting } from '../support/tier.ts';
 import { limits, RandomRun, step } from './random-run.ts';
 
-const RUNS = Number(process.env.NODE_SCHEDULES ?? 120);
+const RUNS = setting('NODE_SCHEDULES', runs(120));
 
 describe('three members under a random schedule', () => {
   it('apply every request at most once, and exactly once if they report success; reads see all acknowledged writes', () => {

@@ -10,6 +10,7 @@ import {
   type Refused,
 } from '../../server/member/peer/handshake.ts';
 import { encodeFrame } from '../../server/member/peer/peer-frame.ts';
+import { runs } from '../support/tier.ts';
 import { append, CLUSTER, closeAll, dialRaw, heartbeat, raft, sendFrame, startMember, tcp, until } from './rig.ts';
 
 afterEach(closeAll);
@@ -196,7 +197,7 @@ describe('invalid data from a member', () => {
         await ended;
         clearTimeout(timer);
       }),
-      { numRuns: 150 },
+      { numRuns: runs(150) },
     );
     const last = dialRaw(one.url);
     await last.ready;
@@ -212,7 +213,7 @@ describe('invalid data from a member', () => {
         socket.end(bytes);
         await closed;
       }),
-      { numRuns: 50 },
+      { numRuns: runs(50) },
     );
     await until(() => one.server.sockets === 0);
   });

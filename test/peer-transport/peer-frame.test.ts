@@ -5,6 +5,7 @@ import { Answer, Ask, Chunk, ChunkRequest, Forward, ForwardReply, PeerMessage } 
 import { MessageType } from '../../core/raft/messages.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../server/member/peer/peer-frame.ts';
+import { runs } from '../support/tier.ts';
 import { append, chunk, heartbeat, raft } from './rig.ts';
 
 describe('frames', () => {
@@ -52,7 +53,7 @@ describe('frames', () => {
           refused++;
         }
       }),
-      { numRuns: 2000 },
+      { numRuns: runs(2000) },
     );
     expect(refused).toBeGreaterThan(400);
   });

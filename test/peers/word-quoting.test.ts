@@ -10,6 +10,7 @@ import { wordFormats } from '../../go-template/word-quoting.ts';
 import { byteStringToText, textToByteString } from '../../text/byte-text.ts';
 import { Workshop } from '../confd/workshop.ts';
 import { requirePeers } from '../support/peers.ts';
+import { runs, setting } from '../support/tier.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'roster-words-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -19,8 +20,8 @@ const texts = (without = '') => {
     ...[...'ab \t\n\r\\\'"`$%#;{}()[]<>|&*?~=!@,é'].filter((char) => !without.includes(char)),
   );
   const samples = fc.sample(fc.string({ unit, minLength: 1, maxLength: 10 }), {
-    numRuns: 40,
-    seed: Number(process.env.FC_SEED ?? 2026),
+    numRuns: runs(40),
+    seed: setting('FC_SEED', 2026),
   });
   return ['plain', 'my shop', "it's", '\\', 'a\\nb', '#x', ...samples];
 };

@@ -11,11 +11,12 @@ import type { Raft } from '../../core/raft/raft.ts';
 import { assert } from '../../core/util/assert.ts';
 import { Prng } from '../../core/util/prng.ts';
 import { type Entry, EntryType } from '../../core/wire/stored.ts';
+import { runs, setting } from '../support/tier.ts';
 import { Cluster, type Member, text } from './cluster.ts';
 import { confChange } from './conf-text.ts';
 
-const SEEDS = Number(process.env.RAFT_SEEDS ?? 100);
-const FIRST_SEED = Number(process.env.RAFT_FROM ?? 1);
+const SEEDS = setting('RAFT_SEEDS', runs(100));
+const FIRST_SEED = setting('RAFT_FROM', 1);
 const STEPS = 2000;
 const MEMBERS_MAX = 9;
 

@@ -5,6 +5,7 @@ import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { PIECE } from '../../server/api/rpc/paced-reading.ts';
 import { RANGE_TURN_PAIRS_MAX } from '../../server/api/rpc/range.ts';
+import { runs } from '../support/tier.ts';
 import { Rig, type Stream } from './rig.ts';
 
 const KV = '/etcdserverpb.KV';
@@ -92,7 +93,7 @@ describe.each([
           if (asked.count_only) expect(pieces).toHaveLength(1);
         }
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 

@@ -6,6 +6,7 @@ import { brokenRule } from '../../formats/schema/check.ts';
 import { refusalText, refusingPrefix } from '../../formats/schema/refusal.ts';
 import { Schema } from '../../formats/schema/schema.ts';
 import { nearestPrefix } from '../../records/schema.ts';
+import { runs } from '../support/tier.ts';
 
 const SECRET = 'sealed(k1.wiulkiYPWtzf6J4GLWMlOqf2TlifTwTt9pARhLQl_-vyCw)';
 
@@ -153,7 +154,7 @@ describe('a document', () => {
       outcomes.add(success);
       expect(brokenRule(schema, 'v', value) === undefined).toBe(success);
     });
-    fc.assert(agrees, { numRuns: 2_000 });
+    fc.assert(agrees, { numRuns: runs(2_000) });
     expect(outcomes.size).toBe(2);
   });
 });

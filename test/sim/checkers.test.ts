@@ -10,6 +10,7 @@ import { WatchResponse } from '../../core/wire/messages.ts';
 import { type Entry, EntryType, type InternalRequest } from '../../core/wire/stored.ts';
 import { MemoryBackend } from '../../server/storage/memory/memory-backend.ts';
 import { Model } from '../apply/model.ts';
+import { runs } from '../support/tier.ts';
 import { resultText } from './digest.ts';
 import type { KeyAction, Operation } from './history.ts';
 import { Leases } from './lease-check.ts';
@@ -312,7 +313,7 @@ describe('isLinearizable()', () => {
         seen[expected ? 'yes' : 'no']++;
         expect(isLinearizable(history)).toBe(expected);
       }),
-      { numRuns: 2000, seed: 7 },
+      { numRuns: runs(2000), seed: 7 },
     );
     expect(Math.min(seen.yes, seen.no)).toBeGreaterThan(200);
   });

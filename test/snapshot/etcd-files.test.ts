@@ -10,6 +10,7 @@ import { Rig } from '../rpc/rig.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
+import { runs } from '../support/tier.ts';
 import { savedSnapshot } from './saved.ts';
 
 /** Snapshots exchanged between Debian's etcd and Roster, in both directions. */
@@ -224,7 +225,7 @@ describe.skipIf(etcdctl === '')('a snapshot of Roster in any state', () => {
         const said = JSON.parse(await ctl(['snapshot', 'status', path, '-w', 'json']));
         expect(said).toEqual({ hash, revision, totalKey: totalKeys, totalSize: totalBytes });
       }),
-      { numRuns: 30 },
+      { numRuns: runs(30) },
     );
   });
 });

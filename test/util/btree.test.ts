@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BTree } from '../../core/util/btree.ts';
+import { runs } from '../support/tier.ts';
 
 /** Keys that collide often, and that include the smallest and the largest characters. */
 const key = fc.oneof(
@@ -52,7 +53,7 @@ describe('BTree', () => {
         }
         check(tree, map, from, to);
       }),
-      { numRuns: 60 },
+      { numRuns: runs(60) },
     );
   });
 

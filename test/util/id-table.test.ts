@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { IdTable } from '../../core/util/id-table.ts';
+import { runs } from '../support/tier.ts';
 
 it('finds the same items as a Map, whatever their ids', () => {
   // A common difference lets many ids compete for the same slots.
@@ -25,6 +26,6 @@ it('finds the same items as a Map, whatever their ids', () => {
       expect(new Set(table.all())).toEqual(new Set(expected.values()));
       for (const [id, item] of expected) expect(table.get(id)).toBe(item);
     }),
-    { numRuns: 200 },
+    { numRuns: runs(200) },
   );
 });

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Prng } from '../../core/util/prng.ts';
 import { findPeer } from '../support/peers.ts';
+import { setting } from '../support/tier.ts';
 import { type Json, masked, maskedEvent, type Side, type Step } from './side.ts';
 import { type Sides, startSides } from './sides.ts';
 
@@ -10,7 +11,7 @@ import { type Sides, startSides } from './sides.ts';
  */
 
 const etcd = findPeer('etcd');
-const seed = Number(process.env.FC_SEED ?? 2026);
+const seed = setting('FC_SEED', 2026);
 /** etcd keeps 1,000 events. */
 const OPERATIONS = 400;
 const ROUNDS = 2;

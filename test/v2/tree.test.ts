@@ -11,6 +11,7 @@ import { defaults } from '../../core/wire/binary.ts';
 import { WatchCreateRequest } from '../../core/wire/messages.ts';
 import { V2Action, V2Op, V2Request } from '../../core/wire/stored.ts';
 import { Harness } from '../apply/harness.ts';
+import { runs, setting } from '../support/tier.ts';
 
 /** The v2 tree on a state machine in memory: reads, TTLs and limits. */
 
@@ -104,7 +105,7 @@ describe('reading the v2 tree', () => {
           }
         }
       }),
-      { seed: Number(process.env.FC_SEED ?? 2026), numRuns: 300 },
+      { seed: setting('FC_SEED', 2026), numRuns: runs(300) },
     );
   });
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { IntervalTree, OPEN_END } from '../../core/watch/interval-tree.ts';
+import { runs } from '../support/tier.ts';
 
 const key = fc.string({ unit: fc.constantFrom('\0', 'a', 'b', '\xff'), minLength: 1, maxLength: 3 });
 
@@ -43,7 +44,7 @@ describe('IntervalTree', () => {
           }
         }
       }),
-      { numRuns: 60, seed: 1 },
+      { numRuns: runs(60), seed: 1 },
     );
     expect(largest).toBeGreaterThan(50);
   });

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Harness } from '../apply/harness.ts';
+import { runs } from '../support/tier.ts';
 import { briefEvent, connect, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 /** Watches on a follower that replaces its state by a snapshot (etcd #15271). */
@@ -230,7 +231,7 @@ describe('watches on a follower that installs a snapshot', () => {
           expect(mine).toEqual(canceled.has(id) ? all.slice(0, mine.length) : all);
         }
       }),
-      { numRuns: 400 },
+      { numRuns: runs(400) },
     );
     expect(Math.min(tally.installs, tally.caughtUp, tally.canceled, tally.events)).toBeGreaterThan(50);
   });

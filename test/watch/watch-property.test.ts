@@ -4,6 +4,7 @@ import type { WatchStream } from '../../core/watch/watch-stream.ts';
 import { encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { del, type Harness, put } from '../apply/harness.ts';
+import { runs } from '../support/tier.ts';
 import { briefEvent, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 /**
@@ -363,7 +364,7 @@ it('every watch receives its part of the history once, in order and completely',
       expect(h.machine.hub.counts).toEqual({ streams: 0, watchers: 0, unsynced: 0 });
       expect(h.machine.work()).toBe(false);
     }),
-    { numRuns: 300, seed: 7 },
+    { numRuns: runs(300), seed: 7 },
   );
   // The random steps must have caused all of these events often enough.
   for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(100);

@@ -21,6 +21,7 @@ import {
 import { MESSAGE_DEPTH_MAX } from '../../core/wire/plan.ts';
 import { enumeration, int32, message, repeated, sub, uint32 } from '../../core/wire/schema.ts';
 import { InternalRequest } from '../../core/wire/stored.ts';
+import { runs } from '../support/tier.ts';
 import { type AnyMessage, allTypes, fromOracle, messageOf, oracleOf, toOracle } from './oracle.ts';
 
 const hex = (text: string) => Uint8Array.from(Buffer.from(text.replaceAll(' ', ''), 'hex'));
@@ -48,7 +49,7 @@ describe.each(allTypes.map((type) => [type.name, type] as const))('%s against pr
         expect(decode(type, theirs)).toEqual(message);
         expect(fromOracle(type, oracle.decode(bytes) as unknown as AnyMessage)).toEqual(message);
       }),
-      { numRuns: 100 },
+      { numRuns: runs(100) },
     );
   });
 
@@ -69,7 +70,7 @@ describe.each(allTypes.map((type) => [type.name, type] as const))('%s against pr
           expect(error.status).toBe(GrpcStatus.INTERNAL);
         }
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 });

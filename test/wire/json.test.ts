@@ -21,6 +21,7 @@ import {
 } from '../../core/wire/messages.ts';
 import { MESSAGE_DEPTH_MAX } from '../../core/wire/plan.ts';
 import { InternalRequest } from '../../core/wire/stored.ts';
+import { runs } from '../support/tier.ts';
 import { allTypes, messageOf } from './oracle.ts';
 
 function failure(action: () => unknown): RosterError {
@@ -42,7 +43,7 @@ describe.each(allTypes.map((type) => [type.name, type] as const))('%s', (_, type
         expect(fromJson(type, JSON.stringify(JSON.parse(text), null, 2))).toEqual(message);
         expect(text).not.toMatch(/\n/);
       }),
-      { numRuns: 50 },
+      { numRuns: runs(50) },
     );
   });
 });
@@ -268,7 +269,7 @@ describe('fromJson', () => {
           if (end >= 0) expect(() => JSON.parse(object.slice(0, end))).not.toThrow();
         }
       }),
-      { numRuns: 2000 },
+      { numRuns: runs(2000) },
     );
   });
 

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../go-template/budget.ts';
 import { GoTemplateError } from '../../../go-template/errors.ts';
 import { TEMPLATE_DEPTH_MAX } from '../../../go-template/executor.ts';
+import { runs } from '../../support/tier.ts';
 import { render } from './render.ts';
 
 const loops = `the template was stopped after ${STEPS_MAX} steps`;
@@ -99,7 +100,7 @@ describe('a random text', () => {
           expect((error as Error).message).toMatch(/^\/etc\/confd\/templates\/test\.tmpl:\d+:\d+: /);
         }
       }),
-      { numRuns: 2_000 },
+      { numRuns: runs(2_000) },
     );
   });
 });

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
+import { setting } from '../../support/tier.ts';
 import { Cluster } from './cluster.ts';
 import { killLeader, terminateLeader } from './failover.ts';
 import type { ClusterKind } from './processes.ts';
@@ -9,8 +10,8 @@ import type { ClusterKind } from './processes.ts';
  * slow machines. To measure: `FAILOVER_KILLS=50 FAILOVER_TERMS=20 npx vitest run test/e2e/cluster/failover.test.ts`,
  * with `FAILOVER_KIND=etcd` for etcd.
  */
-const kills = Number(process.env.FAILOVER_KILLS ?? 3);
-const terms = Number(process.env.FAILOVER_TERMS ?? 3);
+const kills = setting('FAILOVER_KILLS', 3);
+const terms = setting('FAILOVER_TERMS', 3);
 const kind = (process.env.FAILOVER_KIND ?? 'roster') as ClusterKind;
 const installed = kind === 'roster' || findPeer('etcd') !== undefined;
 

@@ -7,6 +7,7 @@ import { takeOver } from '../../../server/storage/etcd/take-over.ts';
 import { parseVersion } from '../../../server/storage/etcd/version.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
+import { setting } from '../../support/tier.ts';
 import { login, recordedVersion, type V2Node, v2, v2Nodes, v3 } from './http-api.ts';
 import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './random-requests.ts';
 
@@ -15,9 +16,9 @@ import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './rando
  * `ROSTER_ETCD` names another etcd; CONTRIBUTING.md has the other environment variables.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
-const FIRST_SEED = Number(process.env.ROSTER_CONVERT_SEED ?? 1);
-const SEEDS = Number(process.env.ROSTER_CONVERT_SEEDS ?? 6);
-const STEPS = Number(process.env.ROSTER_CONVERT_STEPS ?? 150);
+const FIRST_SEED = setting('ROSTER_CONVERT_SEED', 1);
+const SEEDS = setting('ROSTER_CONVERT_SEEDS', 6);
+const STEPS = setting('ROSTER_CONVERT_STEPS', 150);
 
 const ends: (() => Promise<void> | void)[] = [];
 afterEach(async () => {

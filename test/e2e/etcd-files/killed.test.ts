@@ -11,6 +11,7 @@ import { Ledger, WatchRecord } from '../../support/ledger.ts';
 import { findPeer } from '../../support/peers.ts';
 import { rosterOn } from '../../support/roster.ts';
 import { authCalls, stateOf } from '../../support/store-state.ts';
+import { setting } from '../../support/tier.ts';
 
 /**
  * etcd is killed while clients write. Roster then starts on its directory, at its address. etcd itself, started on a copy
@@ -19,8 +20,8 @@ import { authCalls, stateOf } from '../../support/store-state.ts';
  * `ROSTER_ETCD` names another etcd, `ROSTER_ETCD_KILLS` sets the number of rounds, and `ROSTER_ETCD_KEYS` that of keys.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
-const ROUNDS = Number(process.env.ROSTER_ETCD_KILLS ?? 1);
-const KEYS = Number(process.env.ROSTER_ETCD_KEYS ?? 1000);
+const ROUNDS = setting('ROSTER_ETCD_KILLS', 1);
+const KEYS = setting('ROSTER_ETCD_KEYS', 1000);
 const WRITERS = 16;
 const LOGIN = 'root:secret';
 

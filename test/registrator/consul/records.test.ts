@@ -10,6 +10,7 @@ import { delayKey, lockKey, readState, sessionKey, stateKey } from '../../../reg
 import { readSession } from '../../../registrator/consul/kv/session.ts';
 import { Sessions } from '../../../registrator/consul/kv/sessions.ts';
 import { KvStore } from '../../../registrator/consul/kv/store.ts';
+import { runs } from '../../support/tier.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { type RunningStore, recordingLog, startStore } from '../store.ts';
 
@@ -82,7 +83,7 @@ it('reads only values that the store and the clients accept', () => {
     expect([lockDelayNs, held.delaySeconds].every(Number.isInteger)).toBe(true);
     expect([lockDelayNs / 1e9, held.delaySeconds].every((seconds) => seconds >= 0 && seconds <= 60)).toBe(true);
   });
-  fc.assert(property, { numRuns: 500 });
+  fc.assert(property, { numRuns: runs(500) });
 });
 
 it('serves all other keys and sessions, whatever a record contains', async () => {
@@ -122,7 +123,7 @@ it('serves all other keys and sessions, whatever a record contains', async () =>
       await stop();
     }
   });
-  await fc.assert(property, { numRuns: 12 });
+  await fc.assert(property, { numRuns: runs(12) });
 });
 
 it('logs a damaged record once', async () => {

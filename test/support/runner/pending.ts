@@ -1,0 +1,31 @@
+/** The `await` expressions of test code that have not finished. track-awaits.ts makes them report here. */
+const PLACES_MAX = 12;
+
+const pending = new Set<{ readonly place: string; readonly sinceMs: number }>();
+// Fake timers replace `performance`.
+const now = performance.now.bind(performance);
+
+function trackAwait(value: unknown, place: string): unknown {
+  if (typeof (value as PromiseLike<unknown> | undefined)?.then !== 'function') return value;
+  const entry = { place, sinceMs: now() };
+  const settled = () => pending.delete(entry);
+  const promise = Promise.resolve(value);
+  pending.add(entry);
+  promise.then(settled, settled);
+  return promise;
+}
+Object.assign(globalThis, { trackAwait });
+
+export function forgetPending(): void {
+  pending.clear();
+}
+
+/** One line for each place where test code is waiting, the longest wait first. */
+export function describePending(): string {
+  const sinceByPlace = new Map<string, number>();
+  for (const { place, sinceMs } of pending) if (!sinceByPlace.has(place)) sinceByPlace.set(place, sinceMs);
+  const lines = [...sinceByPlace].map(([place, sinceMs]) => `  ${((now() - sinceMs) / 1_000).toFixed(1)} s at ${place}`);
+  if (lines.length === 0) return 'No test code was waiting.';
+  const rest = lines.length > PLACES_MAX ? [`  and at ${lines.length - PLACES_MAX} more places`] : [];
+  return ['It was waiting:', ...lines.slice(0, PLACES_MAX), ...rest].join('\n');
+}

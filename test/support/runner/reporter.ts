@@ -1,0 +1,52 @@
+import type { Reporter, TestCase, TestModule } from 'vitest/node';
+import { setting } from '../tier.ts';
+
+/**
+ * Folders whose tests use no clock, process or peer. A test that fails there once has found a bug, even if it passes on
+ * the second attempt.
+ */
+const EXACT = /\/test\/(?:apply|conformance|lease|log|membership|mvcc|node|raft|sim|util|watch|wire)\//;
+
+/**
+ * Ends the run with the line `N passed, N failed, N skipped`. Before that, it lists the slowest files (ROSTER_TEST_SLOWEST)
+ * and each test that passed only on retry (ROSTER_TEST_RETRIES), with the error of the first attempt.
+ */
+export default class SummaryReporter implements Reporter {
+  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {
+    printSlowest(modules, setting('ROSTER_TEST_SLOWEST', 0));
+    let passed = 0;
+    let failed = unhandled.length;
+    let skipped = 0;
+    for (const module of modules) {
+      if (module.state() === 'failed' && [...module.children.allTests()].length === 0) failed++;
+      for (const test of module.children.allTests()) {
+        const { state } = test.result();
+        const isFlaky = state === 'passed' && test.diagnostic()?.flaky === true;
+        if (isFlaky) process.stdout.write(`\nflaky: ${module.moduleId} > ${test.fullName}: ${firstError(test)}\n`);
+        if (state === 'failed' || (isFlaky && EXACT.test(module.moduleId))) failed++;
+        else if (state === 'passed') passed++;
+        else skipped++;
+      }
+    }
+    if (failed > 0) process.exitCode = 1;
+    process.stdout.write(`\n${passed} passed, ${failed} failed, ${skipped} skipped\n`);
+  }
+}
+
+function firstError(test: TestCase): string {
+  return test.result().errors?.[0]?.message ?? 'no reason given';
+}
+
+function printSlowest(modules: readonly TestModule[], count: number): void {
+  if (count === 0) return;
+  const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`.padStart(9);
+  const files = modules.map((module) => {
+    const { collectDuration, duration } = module.diagnostic();
+    return { name: module.relativeModuleId, wallMs: collectDuration + duration, cpuMs: module.meta().cpuMs ?? 0 };
+  });
+  const lines = files
+    .sort((a, b) => b.wallMs - a.wallMs)
+    .slice(0, count)
+    .map(({ name, wallMs, cpuMs }) => `${seconds(wallMs)}${seconds(cpuMs)}  ${name}\n`);
+  process.stdout.write(`\n  elapsed      CPU  slowest files\n${lines.join('')}`);
+}

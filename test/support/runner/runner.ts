@@ -1,0 +1,56 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { type RunnerTestCase, type RunnerTestFile, type RunnerTestSuite, TestRunner } from 'vitest';
+import { describePending, forgetPending } from './pending.ts';
+import './socket-guard.ts';
+import { watch } from './watchdog.ts';
+
+declare module 'vitest' {
+  interface TaskMeta {
+    cpuMs?: number;
+  }
+}
+
+const TIMED_OUT = /^((?:Test|Hook) timed out in \d+ms\.)\nIf this is .*/;
+const MS_PER_CLOCK_TICK = 10;
+
+function explainTimeout(error: { message: string }): void {
+  error.message = error.message.replace(TIMED_OUT, (_, first) => `${first} ${describePending()}`);
+}
+
+/** The CPU time of this process and, on Linux, of its children that have exited. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  const stat = existsSync('/proc/self/stat') ? readFileSync('/proc/self/stat', 'latin1') : '';
+  const [childUser = 0, childSystem = 0] = stat.split(') ').at(-1)!.split(' ').slice(13, 15).map(Number);
+  return (user + system) / 1_000 + (childUser + childSystem) * MS_PER_CLOCK_TICK;
+}
+
+/** Runs in each test process. It explains timeouts, and measures the CPU time of each file. */
+export default class Runner extends TestRunner {
+  #cpuAtStartMs = 0;
+
+  override onCollectStart(file: RunnerTestFile): void {
+    this.#cpuAtStartMs = cpuMs();
+    forgetPending();
+    watch(file.name, this.config.hookTimeout);
+    super.onCollectStart(file);
+  }
+
+  override async onBeforeRunTask(test: RunnerTestCase): Promise<void> {
+    const { signal } = test.context;
+    signal.addEventListener('abort', () => signal.reason instanceof Error && explainTimeout(signal.reason));
+    await super.onBeforeRunTask(test);
+    watch(test.fullName, test.timeout);
+  }
+
+  override onAfterRunTask(test: RunnerTestCase): void {
+    watch(test.file.name, this.config.hookTimeout);
+    super.onAfterRunTask(test);
+  }
+
+  override async onAfterRunSuite(suite: RunnerTestSuite): Promise<void> {
+    for (const error of suite.result?.errors ?? []) explainTimeout(error);
+    if (suite === suite.file) suite.meta.cpuMs = cpuMs() - this.#cpuAtStartMs;
+    await super.onAfterRunSuite(suite);
+  }
+}

@@ -1,0 +1,30 @@
+/** Rewrites each `await` in test code, so that a test that times out can tell where it is waiting (pending.ts). */
+import { relative } from 'node:path';
+import MagicString from 'magic-string';
+import { type Plugin, parseSync, Visitor } from 'vite';
+
+const EXCERPT_MAX = 100;
+/** Functions that tests send to a browser or a thread run without the tracker. */
+const TRACK = '(globalThis.trackAwait ?? ((value) => value))';
+
+export function trackAwaits(): Plugin {
+  return {
+    name: 'track-awaits',
+    enforce: 'pre',
+    transform(code, id) {
+      const path = relative(process.cwd(), id);
+      if (!/^test\/(?!support\/runner\/).*\.ts$/.test(path) || !code.includes('await ')) return null;
+      const text = new MagicString(code);
+      new Visitor({
+        AwaitExpression({ start, end, argument }) {
+          // Vitest hoists these by their form.
+          if (argument.type === 'ImportExpression') return;
+          const excerpt = code.slice(start, end).replace(/\s+/g, ' ').slice(0, EXCERPT_MAX);
+          const place = `${path}:${code.slice(0, start).split('\n').length}: ${excerpt}`;
+          text.appendRight(argument.start, `${TRACK}(`).prependLeft(argument.end, `, ${JSON.stringify(place)})`);
+        },
+      }).visit(parseSync(id, code).program);
+      return { code: text.toString(), map: text.generateMap({ hires: 'boundary' }) };
+    },
+  };
+}

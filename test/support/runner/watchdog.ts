@@ -1,0 +1,41 @@
+/** Ends a test process whose event loop is blocked. Vitest's timeouts are timers, which cannot fire then. */
+import { Worker } from 'node:worker_threads';
+
+const HEARTBEAT_MS = 1_000;
+
+const THREAD = `
+const { writeSync } = require('node:fs');
+const { Session } = require('node:inspector');
+const { parentPort } = require('node:worker_threads');
+
+function expire({ name, limitMs }) {
+  const end = (where) => {
+    writeSync(2, name + ' has blocked its process for ' + limitMs / 1000 + ' s' + where + '\\n');
+    process.kill(process.pid, 'SIGKILL');
+  };
+  const session = new Session();
+  session.connectToMainThread();
+  session.on('Debugger.paused', ({ params }) =>
+    end(params.callFrames.slice(0, 8).map(({ functionName }) => '\\n  in ' + (functionName || '<anonymous>')).join('')));
+  session.post('Debugger.enable', () => session.post('Debugger.pause'));
+  setTimeout(end, 5000, ' in a synchronous call such as execFileSync');
+}
+
+let timer;
+parentPort.on('message', (activity) => {
+  clearTimeout(timer);
+  timer = setTimeout(expire, activity.limitMs + ${2 * HEARTBEAT_MS}, activity);
+});
+`;
+
+const thread = new Worker(THREAD, { eval: true, execArgv: [] });
+thread.unref();
+
+let activity: { name: string; limitMs: number } | undefined;
+setInterval(() => activity && thread.postMessage(activity), HEARTBEAT_MS).unref();
+
+/** Names what runs from now on, and for how long it may block. A limit of 0 means none, as it does for Vitest. */
+export function watch(name: string, limitMs: number): void {
+  activity = { name, limitMs: limitMs || 2 ** 30 };
+  thread.postMessage(activity);
+}
