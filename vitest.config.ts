@@ -5,6 +5,9 @@ import { slowTests } from './test/support/runner/slow-tests.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, setting, tierOr } from './test/support/tier.ts';
 
+// Tests reach no public server, and Node.js 20 would parse these certificates at every start.
+delete process.env.NODE_EXTRA_CA_CERTS;
+
 const slow = slowTests();
 const cores = availableParallelism();
 const timeouts = (ms: number) => {

@@ -3,20 +3,21 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RosterClient, WorkQueue } from '../../client/index.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { byTier, runs, setting } from '../support/tier.ts';
 
 /**
  * Locks and queues while the processes that use them are paused and killed. `ROSTER_CHAOS_CONTENDERS`,
  * `ROSTER_CHAOS_WRITES`, `ROSTER_CHAOS_WORKERS`, `ROSTER_CHAOS_ITEMS` and `ROSTER_CHAOS_FAULTS` make them larger.
  */
-const sizeOf = (name: string, otherwise: number) => Number(process.env[`ROSTER_CHAOS_${name}`] ?? otherwise);
+const sizeOf = (name: string, fallback: number) => setting(`ROSTER_CHAOS_${name}`, fallback);
 const CONTENDERS = sizeOf('CONTENDERS', 6);
-const WRITES = sizeOf('WRITES', 60);
+const WRITES = sizeOf('WRITES', runs(60));
 const WORKERS = sizeOf('WORKERS', 3);
-const ITEMS = sizeOf('ITEMS', 60);
-const FAULTS = sizeOf('FAULTS', 4);
+const ITEMS = sizeOf('ITEMS', runs(60));
+const FAULTS = sizeOf('FAULTS', runs(4));
 /** Each process has several contenders. */
 const PER_PROCESS = 2;
-const LIMIT_MS = 600_000;
+const LIMIT_MS = byTier({ ci: 120_000, soak: 1_800_000 });
 
 const worker = fileURLToPath(new URL('./chaos-worker.mjs', import.meta.url));
 const clientModule = new URL('../../dist/client/index.js', import.meta.url).href;

@@ -2,11 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Client, connect, type RosterClient } from '../../client/index.ts';
 import { type SlowLines, slowLines } from '../support/slow-line.ts';
-import { setting } from '../support/tier.ts';
+import { byTier, setting } from '../support/tier.ts';
 import { endpointsOf, type Store } from './client.ts';
 
 /** Rounds of writes with a fault in each; `ROSTER_LINE_ROUNDS` runs more of them. */
-const ROUNDS = setting('ROSTER_LINE_ROUNDS', 12);
+const ROUNDS = setting('ROSTER_LINE_ROUNDS', byTier({ ci: 6, soak: 100 }));
 const WRITES_PER_ROUND = 15;
 const TTL_SECONDS = 3;
 

@@ -19,8 +19,8 @@ export function onEveryServer(
 ): void {
   const records = new Map<string, Map<string, unknown>>();
   const servers = [
-    ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd, ['--bcrypt-cost', '4'])] as const]),
-    ['roster', () => startRoster(['--bcrypt-cost', '4'])] as const,
+    ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
+    ['roster', () => startRoster()] as const,
   ];
   describe.each(servers)(`${name} on %s`, (serverName, start) => {
     const server = { name: serverName, client: undefined as unknown as HttpClient };

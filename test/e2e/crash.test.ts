@@ -3,12 +3,13 @@ import { Client } from '../../client/client.ts';
 import { Prng } from '../../core/util/prng.ts';
 import { Ledger, WatchRecord } from '../support/ledger.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { byTier } from '../support/tier.ts';
 
 /**
  * Kills the server repeatedly while 100 clients write. After every restart, each acknowledged put must be there and the
  * revision must not be lower. Watchers that resume by revision must see every event exactly once.
  */
-const KILLS = 50;
+const KILLS = byTier({ ci: 6, soak: 100 });
 const CLIENTS = 100;
 const WATCHERS = 3;
 const SEED = 20_261_122;
@@ -50,7 +51,7 @@ async function follow(client: Client, record: WatchRecord, stop: AbortSignal): P
   }
 }
 
-it(`loses no acknowledged write over ${KILLS} kills`, { timeout: 900_000 }, async () => {
+it(`loses no acknowledged write over ${KILLS} kills`, async () => {
   const prng = new Prng(SEED);
   const ledger = new Ledger();
   const records = Array.from({ length: WATCHERS }, () => new WatchRecord());

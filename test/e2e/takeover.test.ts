@@ -8,13 +8,13 @@ import { Ledger } from '../support/ledger.ts';
 import { Contained, type Namespace, requireNamespaces } from '../support/namespaces.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
-import { setting } from '../support/tier.ts';
+import { runs, setting } from '../support/tier.ts';
 
 /**
  * A rolling deployment on one volume: the new container starts while the old one still serves. `ROSTER_TAKEOVERS` sets
  * the number of rounds.
  */
-const TAKEOVERS = setting('ROSTER_TAKEOVERS', 2);
+const TAKEOVERS = setting('ROSTER_TAKEOVERS', runs(2));
 const WRITERS = 16;
 const WAITING = /in use by .*: waiting until it ends/;
 const SERVING = 'serving clients';
@@ -67,7 +67,7 @@ async function write(client: Client, key: string, ledger: Ledger, stop: AbortSig
 }
 
 describe('two containers on one data directory', () => {
-  it('have one owner at a time, and lose no acknowledged write', { timeout: 900_000 }, async (context) => {
+  it('have one owner at a time, and lose no acknowledged write', async (context) => {
     requireNamespaces(context, 'pid', 'mount');
     const ledger = new Ledger();
     const stop = new AbortController();

@@ -30,8 +30,8 @@ async function ctl(endpoint: string, ...args: string[]): Promise<string> {
 describe
   .skipIf(etcdctl === undefined)
   .each([
-    ['Roster', () => startRoster(['--bcrypt-cost', '4'])],
-    ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd, ['--bcrypt-cost', '4'])] as const]),
+    ['Roster', () => startRoster()],
+    ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
   ] as const)('etcdctl through the proxy of %s', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
   let store: RunningRoster | RunningEtcd;
   let proxy: TestProxy;

@@ -2,7 +2,7 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
-import { setting } from '../support/tier.ts';
+import { runs, setting } from '../support/tier.ts';
 import { send } from './http-requests.ts';
 
 /**
@@ -11,7 +11,7 @@ import { send } from './http-requests.ts';
  * size.
  */
 
-const WATCHES = setting('ROSTER_KV_WATCHES', 30);
+const WATCHES = setting('ROSTER_KV_WATCHES', runs(30));
 const RETRY_MS = 50;
 /** Writes before the first restart, between the two, and after the second. */
 const WRITES_PER_PHASE = 15;

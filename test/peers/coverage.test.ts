@@ -169,8 +169,8 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
   // New servers for each attempt, because the requests change what they hold.
   beforeEach(async () => {
     const [one, other] = await Promise.all([
-      startEtcd(etcd, ['--bcrypt-cost', '4']),
-      startRoster(['--bcrypt-cost', '4']),
+      startEtcd(etcd),
+      startRoster(),
     ]);
     stops.push(
       () => one.stop(),

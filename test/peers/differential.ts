@@ -65,7 +65,7 @@ export class Differential {
   #lagging = false;
 
   static async start(etcdBinary: string, transport: Transport): Promise<Differential> {
-    const flags = ['--max-txn-ops', String(TXN_OPS_MAX), '--bcrypt-cost', '4'];
+    const flags = ['--max-txn-ops', String(TXN_OPS_MAX)];
     const etcd = new Side('etcd', await startEtcd(etcdBinary, flags));
     try {
       const differential = new Differential(etcd, new Side('roster', await startRoster(flags)), transport);

@@ -17,10 +17,10 @@ import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/xds/ads.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { setting } from '../support/tier.ts';
+import { byTier, setting } from '../support/tier.ts';
 import { type Kind, mutation, RELEASE, VALID } from './mutations.ts';
 
-const MUTATIONS = setting('ROSTER_MUTATIONS', 25);
+const MUTATIONS = setting('ROSTER_MUTATIONS', byTier({ ci: 10, soak: 250 }));
 const RELEASE_KINDS = ['configuration', 'canary', 'release'] as const;
 
 const KEYS: Record<Kind, (i: number) => string> = {

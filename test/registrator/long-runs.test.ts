@@ -7,7 +7,7 @@ import { Client } from '../../client/index.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
 import { parseLayout } from '../../registrator/write/layouts.ts';
 import { rosterMain } from '../support/roster.ts';
-import { setting } from '../support/tier.ts';
+import { byTier, setting } from '../support/tier.ts';
 import { FakeEngine } from './docker/fake-engine.ts';
 import { contents, type RunningStore, startRelay, startStore } from './store.ts';
 import { eventually, pause } from './wait.ts';
@@ -16,7 +16,7 @@ import { eventually, pause } from './wait.ts';
  * How long each run lasts. The suite keeps it short; ROSTER_REGISTRATOR_SECONDS=600 gives the full length. Four tests run
  * this long, one after another: `-t 'writes nothing'` selects one of them.
  */
-const RUN_MS = setting('ROSTER_REGISTRATOR_SECONDS', 3) * 1_000;
+const RUN_MS = setting('ROSTER_REGISTRATOR_SECONDS', byTier({ ci: 3, soak: 120 })) * 1_000;
 const TIMEOUT = { timeout: 3 * RUN_MS + 120_000 };
 
 const report = (line: string): void => void process.stdout.write(`${line}\n`);

@@ -118,7 +118,8 @@ class Member {
     this.endpoint = endpoint;
     this.dataDir = dataDir;
     this.#binary = binary;
-    this.#flags = ['--data-dir', dataDir, '--listen-client-urls', url, '--advertise-client-urls', url, ...flags];
+    const urls = ['--listen-client-urls', url, '--advertise-client-urls', url];
+    this.#flags = ['--data-dir', dataDir, '--bcrypt-cost', '4', ...urls, ...flags];
   }
 
   get pid(): number {

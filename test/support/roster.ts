@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort } from './ports.ts';
 
-/** The compiled commands. `npm test` builds them first. */
+/** The compiled commands. `npm run test:slow` builds them first. */
 export const rosterMain = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
 export const rosterctlMain = fileURLToPath(new URL('../../dist/ctl/main.js', import.meta.url));
 
 const START_TIMEOUT_MS = 60_000;
+const CHEAP_HASHES = ['--bcrypt-cost', '4'];
 
 /** Has the same interface as a real etcd (etcd.ts), so that a suite can run on both. */
 export interface RunningRoster {
@@ -162,7 +163,7 @@ class Server {
   #gone: Promise<number | null> = Promise.resolve(null);
 
   constructor(endpoint: string, dataDir: string, flags: readonly string[]) {
-    if (!existsSync(rosterMain)) throw new Error('not built: run npm run build (npm test does)');
+    if (!existsSync(rosterMain)) throw new Error('not built: run npm run build');
     this.endpoint = endpoint;
     this.dataDir = dataDir;
     this.#flags = flags;
@@ -199,7 +200,7 @@ class Server {
   }
 
   launch(more: readonly string[] = []): void {
-    const command = [rosterMain, 'serve', ...this.#flags, ...more];
+    const command = [rosterMain, 'serve', ...CHEAP_HASHES, ...this.#flags, ...more];
     const child = spawn(process.execPath, command, { stdio: ['ignore', 'ignore', 'pipe'] });
     const log: string[] = [];
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => log.push(chunk));
@@ -225,7 +226,7 @@ class Server {
         child.kill('SIGKILL');
         throw new Error(`roster did not start on ${this.endpoint}:\n${this.log}`);
       }
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await new Promise((resolve) => setTimeout(resolve, 50));
     }
   }
 }

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Ledger } from '../../support/ledger.ts';
-import { setting } from '../../support/tier.ts';
+import { byTier, setting } from '../../support/tier.ts';
 import { beAway, type Returned } from './absence.ts';
 import { Cluster } from './cluster.ts';
 
@@ -9,9 +9,9 @@ import { Cluster } from './cluster.ts';
  * slow machines. To measure: `ABSENCE_ROUNDS=20 ABSENCE_LIMIT_MS=10000 npx vitest run
  * test/e2e/cluster/absence.test.ts`.
  */
-const rounds = setting('ABSENCE_ROUNDS', 2);
+const rounds = setting('ABSENCE_ROUNDS', byTier({ ci: 2, soak: 20 }));
 const limitMs = setting('ABSENCE_LIMIT_MS', 60_000);
-const ROUND_MS = 180_000;
+const ROUND_MS = 60_000;
 
 describe('a member that returns after others were replaced', () => {
   let cluster: Cluster;

@@ -1,5 +1,6 @@
 import { afterAll, expect, it } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
+import { TIER, byTier, setting } from '../../support/tier.ts';
 import { type ChaosOptions, type ChaosReport, runChaos } from './chaos.ts';
 import type { ClusterKind } from './processes.ts';
 
@@ -12,36 +13,38 @@ import type { ClusterKind } from './processes.ts';
  * `CHAOS_KIND=etcd` tests etcd, `CHAOS_SEED=n` changes the order of faults, and `CLUSTER_LOGS=folder` keeps the
  * members' logs.
  */
-const number = (name: string, otherwise: number): number => Number(process.env[`CHAOS_${name}`] ?? otherwise);
-const long = ['KILLS', 'PAUSES', 'PARTITIONS'].some((name) => process.env[`CHAOS_${name}`] !== undefined);
+const number = (name: string, otherwise: number): number => setting(`CHAOS_${name}`, otherwise);
+const long = TIER === 'soak' || ['KILLS', 'PAUSES', 'PARTITIONS'].some((name) => process.env[`CHAOS_${name}`] !== undefined);
 const kind = (process.env.CHAOS_KIND ?? 'roster') as ClusterKind;
 const seed = number('SEED', 20_261_122);
-const sizes = (process.env.CHAOS_SIZES ?? '3,5').split(',').map(Number);
+const sizes = (process.env.CHAOS_SIZES ?? (long ? '3,5' : '3')).split(',').map(Number);
 
 /** Time for the faults. A busy machine needs many times as long as an idle one. */
-const secondsMax = long ? 4 * 3600 : 300;
+const secondsMax = long ? 4 * 3600 : 120;
 /** Time to recover from the last fault, to settle and to check the history. */
-const SETTLE_SECONDS = 240;
+const SETTLE_SECONDS = long ? 240 : 60;
 
 const lines: string[] = [];
 afterAll(() => console.log(lines.join('\n')));
 
 function optionsFor(size: number): ChaosOptions {
   const share = 1 / sizes.length;
-  const part = (name: string, shortRun: number): number => (long ? Math.ceil(number(name, 0) * share) : shortRun);
+  const part = (name: string, shortRun: number): number => (long ? Math.ceil(number(name, byTier({ ci: 0, soak: 25 * shortRun })) * share) : shortRun);
   const some = long ? Math.ceil(number('OTHERS', 10) * share) : 1;
   return {
     kind,
     size,
     seed: seed + size,
     secondsMax,
-    kills: part('KILLS', 4),
+    kills: part('KILLS', 2),
     pauses: part('PAUSES', 1),
     partitions: part('PARTITIONS', 2),
     others: {
       terminate: some,
       'replace member': some,
-      ...(long || size === 3 ? { 'full disk': some, 'slow disk': some, 'slow links': some } : {}),
+      'full disk': some,
+      'slow disk': some,
+      'slow links': some,
     },
     ...(long ? { onRound: (line: string) => process.stderr.write(`${size} members, ${line}\n`) } : {}),
   };

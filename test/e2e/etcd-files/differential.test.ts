@@ -7,7 +7,7 @@ import { takeOver } from '../../../server/storage/etcd/take-over.ts';
 import { parseVersion } from '../../../server/storage/etcd/version.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { setting } from '../../support/tier.ts';
+import { byTier, setting } from '../../support/tier.ts';
 import { login, recordedVersion, type V2Node, v2, v2Nodes, v3 } from './http-api.ts';
 import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './random-requests.ts';
 
@@ -17,7 +17,7 @@ import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './rando
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 const FIRST_SEED = setting('ROSTER_CONVERT_SEED', 1);
-const SEEDS = setting('ROSTER_CONVERT_SEEDS', 6);
+const SEEDS = setting('ROSTER_CONVERT_SEEDS', byTier({ ci: 2, soak: 200 }));
 const STEPS = setting('ROSTER_CONVERT_STEPS', 150);
 
 const ends: (() => Promise<void> | void)[] = [];
@@ -102,7 +102,6 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
     const random = new Prng(seed);
     const signal = seed % 3 === 0 ? 'SIGTERM' : 'SIGKILL';
     const etcd = await startEtcd(binary, [
-      '--bcrypt-cost=4',
       '--heartbeat-interval=10',
       '--election-timeout=100',
       '--strict-reconfig-check=false',

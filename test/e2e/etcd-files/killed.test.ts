@@ -11,7 +11,7 @@ import { Ledger, WatchRecord } from '../../support/ledger.ts';
 import { findPeer } from '../../support/peers.ts';
 import { rosterOn } from '../../support/roster.ts';
 import { authCalls, stateOf } from '../../support/store-state.ts';
-import { setting } from '../../support/tier.ts';
+import { byTier, setting } from '../../support/tier.ts';
 
 /**
  * etcd is killed while clients write. Roster then starts on its directory, at its address. etcd itself, started on a copy
@@ -20,7 +20,7 @@ import { setting } from '../../support/tier.ts';
  * `ROSTER_ETCD` names another etcd, `ROSTER_ETCD_KILLS` sets the number of rounds, and `ROSTER_ETCD_KEYS` that of keys.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
-const ROUNDS = setting('ROSTER_ETCD_KILLS', 1);
+const ROUNDS = setting('ROSTER_ETCD_KILLS', byTier({ ci: 1, soak: 10 }));
 const KEYS = setting('ROSTER_ETCD_KEYS', 1000);
 const WRITERS = 16;
 const LOGIN = 'root:secret';
@@ -100,7 +100,7 @@ async function write(client: Client, ledger: Ledger, writer: number, killed: Abo
 
 describe.skipIf(binary === undefined)('Roster on the directory of an etcd that was killed', () => {
   it.each(Array.from({ length: ROUNDS }, (_, round) => round))('round %i', { timeout: 300_000 }, async (round) => {
-    const etcd = await startEtcd(binary, ['--snapshot-count', '2000', '--bcrypt-cost', '4']);
+    const etcd = await startEtcd(binary, ['--snapshot-count', '2000']);
     ends.push(() => etcd.stop());
     await fill(etcd.endpoint);
     const client = clientOf(etcd.endpoint);

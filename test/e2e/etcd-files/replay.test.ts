@@ -15,7 +15,7 @@ afterEach(async () => {
 
 /** Its database stays behind the log, so that a kill leaves the requests to the replay. */
 async function etcd(args: readonly string[] = []): Promise<RunningEtcd & { version: string }> {
-  const server = await startEtcd(binary, ['--backend-batch-interval=1h', '--bcrypt-cost=4', ...args]);
+  const server = await startEtcd(binary, ['--backend-batch-interval=1h', ...args]);
   ends.push(() => server.stop());
   return { ...server, version: await recordedVersion(server.endpoint) };
 }

@@ -6,13 +6,13 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
-import { setting } from '../../support/tier.ts';
+import { runs, setting } from '../../support/tier.ts';
 import { Crowd, visit } from './requests.ts';
 import { Actor, type NginxStage, startNginx, stopNginx } from './stage.ts';
 
 /** Everything between the services and nginx fails in turn, while clients send requests. With `min_keys`, none fails. */
 const SERVICES = 20;
-const REQUESTS_MIN = setting('ROSTER_OUTAGE_REQUESTS', 1_000);
+const REQUESTS_MIN = setting('ROSTER_OUTAGE_REQUESTS', runs(1_000));
 
 describe('nginx behind a renderer with min_keys', () => {
   const actors: Actor[] = [];

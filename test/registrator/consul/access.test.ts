@@ -32,7 +32,7 @@ const ask = (token: string, [method, path, body]: Request, at = agent) =>
 const status = async (token: string, request: Request, at = agent) => (await ask(token, request, at)).status;
 
 beforeAll(async () => {
-  store = await startRoster(['--bcrypt-cost', '4']);
+  store = await startRoster();
   const commands = ['user add root:pw', 'user grant-role root root', 'user add guest:pw', 'role add web'];
   for (const user of ['ann', 'bob', 'eve']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
   for (const prefix of ['/config/web/', '/catalog/web/'])
