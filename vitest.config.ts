@@ -18,6 +18,7 @@ const timeouts = (ms: number) => {
 export default defineConfig({
   plugins: [trackAwaits()],
   test: {
+    globalSetup: './test/support/runner/temp-folder.ts',
     projects: [
       {
         extends: true,

@@ -27,6 +27,8 @@ function walk(node: Node, parent: Node | undefined, visit: (node: Node, parent: 
 /** Spreads of a literal into another one: the compiler does not look for unknown fields in them. */
 function literalSpreads(name: string, text: string): string[] {
   const found: string[] = [];
+  // Parsing every file would take half a minute.
+  if (!/\.\.\.[\s(]*[[{/]/.test(text)) return found;
   walk(parseSync(name, text).program as Node, undefined, ({ type, argument, start }, parent) => {
     if (type !== 'SpreadElement') return;
     const wanted = parent?.type === 'ObjectExpression' ? 'ObjectExpression' : 'ArrayExpression';

@@ -168,8 +168,8 @@ it('the state machine answers random requests like the model, across compactions
     { numRuns: runs(400), seed: 5 },
   );
   // The generator must reach all these cases often enough.
-  expect(seen.txns).toBeGreaterThan(1_000);
-  expect(seen.refusedTxns).toBeGreaterThan(100);
-  expect(seen.invalid).toBeGreaterThan(50);
-  expect(seen.restarts).toBeGreaterThan(100);
+  expect(seen.txns).toBeGreaterThan(runs(1_000));
+  expect(seen.refusedTxns).toBeGreaterThan(runs(100));
+  expect(seen.invalid).toBeGreaterThan(runs(50));
+  expect(seen.restarts).toBeGreaterThan(runs(100));
 });

@@ -483,7 +483,7 @@ describe('installing a snapshot', () => {
       }),
       { numRuns: runs(3000) },
     );
-    expect(Math.min(outcomes.refused, outcomes.failed, outcomes.installed)).toBeGreaterThan(100);
+    expect(Math.min(outcomes.refused, outcomes.failed, outcomes.installed)).toBeGreaterThan(runs(100));
   });
 
   it('expires no lease before the member becomes leader', () => {

@@ -210,7 +210,7 @@ describe('keys changed twice in one transaction', () => {
       }),
       { numRuns: runs(2_000), seed: 11 },
     );
-    expect(Math.min(seen.overlap, seen.fine)).toBeGreaterThan(200);
+    expect(Math.min(seen.overlap, seen.fine)).toBeGreaterThan(runs(200));
   });
 
   it('needs at most n log n steps', () => {

@@ -3,6 +3,7 @@ import { GrpcStatus, rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { compare, deleteRequest, get, put, putRequest, rangeRequest, txn, txnRequest } from '../apply/harness.ts';
+import { TIER } from '../support/tier.ts';
 import { type Headers, JSON_PATHS, METHODS, type Outcome, TestMember } from './member.ts';
 
 /**
@@ -275,6 +276,12 @@ function badTokens(): [string, Headers, string][] {
   ];
 }
 
+/** The quick tier tries no token and one of the invalid tokens, which differs from case to case. */
+function badTokensFor(each: Case): [string, Headers, string][] {
+  const [none, ...invalid] = badTokens();
+  return [none!, ...(TIER === 'quick' ? [invalid[CASES.indexOf(each) % invalid.length]!] : invalid)];
+}
+
 function unsignedJwt(): string {
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
   return `${part({ alg: 'none' })}.${part({ username: 'root', revision: 999 })}.`;
@@ -299,7 +306,8 @@ describe.each(transports)('over %s', (_transport, call, serves) => {
     (each) => [`${each.path.split('.').at(-1)} ${each.name}`.trim(), each] as const,
   );
 
-  it.each(mine)('checks the permissions of %s', async (_name, { path, request, who, harmful }) => {
+  it.each(mine)('checks the permissions of %s', async (_name, each) => {
+    const { path, request, who, harmful } = each;
     for (const user of USERS) {
       const may = who === 'anybody' || who.includes(user);
       if (may && harmful) continue;
@@ -307,7 +315,7 @@ describe.each(transports)('over %s', (_transport, call, serves) => {
       expect(verdict(await call(path, request, headers)), user).toBe(may ? 'may' : 'PermissionDenied');
       cells++;
     }
-    for (const [state, headers, refusal] of badTokens()) {
+    for (const [state, headers, refusal] of badTokensFor(each)) {
       expect(verdict(await call(path, request, headers)), state).toBe(who === 'anybody' ? 'may' : refusal);
       cells++;
     }
@@ -321,7 +329,7 @@ describe('the access table', () => {
       [...METHODS.keys()].filter((path) => !tried.has(path)),
       'RPCs without a test case',
     ).toEqual([]);
-    const perCase = USERS.length + badTokens().length;
+    const perCase = USERS.length + badTokensFor(CASES[0]!).length;
     const harmful = 2 * CASES.filter((each) => each.harmful === true).length;
     const json = CASES.filter(({ path }) => JSON_PATHS.has(path)).length;
     expect(cells).toBe((CASES.length + json) * perCase - harmful);

@@ -6,11 +6,14 @@ import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { startRoster } from '../support/roster.ts';
 import { farAway } from '../support/stores.ts';
+import { TIER } from '../support/tier.ts';
 
 const etcd = findPeer('etcd');
 
 describe('a client of Roster behind a bad proxy', () => {
   brokenLinesSuite(() => startRoster());
+  // CI runs the other suites behind a proxy only with three members.
+  if (TIER !== 'soak') return;
   clientSuite(async () => farAway(await startRoster()));
   textClientSuite(async () => farAway(await startRoster()));
 });
@@ -19,6 +22,7 @@ describe.skipIf(etcd === undefined)(
   "a client of Debian's etcd behind a bad proxy (apt-get install etcd-server)",
   () => {
     brokenLinesSuite(() => startEtcd(etcd));
+    if (TIER !== 'soak') return;
     clientSuite(async () => farAway(await startEtcd(etcd)));
     textClientSuite(async () => farAway(await startEtcd(etcd)));
   },

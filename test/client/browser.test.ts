@@ -47,7 +47,8 @@ describe('the client for browsers', () => {
     expect((await changes.next()).value).toMatchObject({ type: 'delete', author: { reason: 'largest' } });
     expect(await store.get('who/a', { at: entry.author!.time! })).toBe('1');
     const many = Array.from({ length: 1_001 }, (_, i) => i);
-    await Promise.all(many.map((i) => store.put(`many/${i}`, '1')));
+    for (let at = 0; at < many.length; at += 20)
+      await Promise.all(many.slice(at, at + 20).map((i) => store.put(`many/${i}`, '1')));
     let count = 0;
     for await (const { author } of store.list('many/', { at: new Date(), authors: true })) count += author ? 1 : 0;
     expect(count).toBe(many.length);

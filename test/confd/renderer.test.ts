@@ -9,6 +9,7 @@ import { runConfd } from '../../confd/program/cli.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
 import { silentLogger } from '../../host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { runs } from '../support/tier.ts';
 import { type StallingClient, stalling } from './stalling-client.ts';
 
 describe('the renderer, on a real store', () => {
@@ -300,10 +301,11 @@ describe('the renderer, on a real store', () => {
     await resource('x', '{{getv "/app/n"}}', `reload_cmd = "echo r >> ${out('log')}"`);
     start({ timing: { waitMinMs: 200, waitMaxMs: 1_000 } });
     await expect.poll(() => read('x')).toBe('0');
+    const changes = runs(200);
     const began = Date.now();
-    for (let n = 1; n <= 1_000; n++) await client.put('/app/n', `${n}`);
+    for (let n = 1; n <= changes; n++) await client.put('/app/n', `${n}`);
     const seconds = (Date.now() - began) / 1_000;
-    await expect.poll(() => read('x'), { timeout: 10_000 }).toBe('1000');
+    await expect.poll(() => read('x'), { timeout: 10_000 }).toBe(`${changes}`);
     await expect.poll(() => reloads.length).toBe(renders.length);
     expect(reloads.length).toBeLessThanOrEqual(Math.ceil(seconds) + 2);
   });

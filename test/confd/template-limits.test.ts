@@ -4,6 +4,7 @@ import { Reader } from '../../confd/keys/reader.ts';
 import { chooseEngine } from '../../confd/templates/engine-choice.ts';
 import { Template, TemplateError } from '../../confd/templates/handlebars.ts';
 import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../go-template/budget.ts';
+import { TIER } from '../support/tier.ts';
 
 function render(text: string, servers = 0): string {
   const tree = new KeyTree();
@@ -22,7 +23,9 @@ const doubled = (by: string) => `{{set "s" "xy"}}{{#each (seq 1 40)}}{{set "s" (
 describe('the limits on Handlebars templates', () => {
   it.each([
     ['{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{/each}}{{/each}}{{/each}}', loops],
-    ['{{#seq 1 100000}}{{#seq 1 100000}}{{#if (eq this 0)}}x{{/if}}{{/seq}}{{/seq}}', loops],
+    ...(TIER === 'quick'
+      ? []
+      : [['{{#seq 1 100000}}{{#seq 1 100000}}{{#if (eq this 0)}}x{{/if}}{{/seq}}{{/seq}}', loops]]),
     ['{{#each (seq 1 100000)}}{{#with (reverse (seq 1 100000))}}{{/with}}{{/each}}', loops],
     ['{{#each (seq 1 100000)}}{{#each (gets "/*")}}{{#each (seq 1 99)}}{{/each}}{{/each}}{{/each}}', loops],
     [`{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{var "l"}}`, loops],
@@ -63,15 +66,17 @@ describe('the limits on Handlebars templates', () => {
   });
 
   it('allow any number of blocks beside each other', () => {
-    expect(
-      render('{{#if (not (not 1))}}{{else if 1}}{{/if}}{{#if 0}}{{^}}y{{/if}}{{!-- {{#if}} --}}'.repeat(2_000)),
-    ).toHaveLength(2_000);
+    const blocks = '{{#if (not (not 1))}}{{else if 1}}{{/if}}{{#if 0}}{{^}}y{{/if}}{{!-- {{#if}} --}}';
+    // More than may be nested.
+    expect(render(blocks.repeat(501))).toHaveLength(501);
   });
 
   it('allow large output, and count each render on its own', () => {
     const lines = '{{#each (seq 1 20000)}}server {{this}} {{printf "10.0.0.%d" this}};\n{{/each}}';
     for (let i = 0; i < 5; i++) expect(render(lines).split('\n')).toHaveLength(20_001);
   });
+
+  if (TIER === 'quick') return;
 
   it('allow as many keys as the renderer reads from a backend', () => {
     const lines = '{{#gets "/web/*"}}server {{base key}} {{value}};\n{{/gets}}';

@@ -5,8 +5,11 @@ import { brokenLinesSuite } from './broken-lines.ts';
 import { clientSuite } from './client.ts';
 import { textClientSuite } from './text-client.ts';
 
-/** Everything that a client must do on a single member, and what only a cluster can show, with a bad line to each member. */
-export function threeMembersSuite(startCluster: () => Promise<Cluster>): void {
+/**
+ * Everything that a client must do on a single member, and what only a cluster can show, with a bad line to each member.
+ * Without `isComplete`, only the latter.
+ */
+export function threeMembersSuite(startCluster: () => Promise<Cluster>, { isComplete = true } = {}): void {
   // One cluster for all, because the suites use different keys.
   let cluster: Cluster;
   beforeAll(async () => {
@@ -16,8 +19,10 @@ export function threeMembersSuite(startCluster: () => Promise<Cluster>): void {
   const store = async () => ({ ...storeOf(cluster), stop: async () => {} });
 
   // The first two count revisions, so they come before those that leave keys with leases behind.
-  clientSuite(async () => farAway(await store()));
-  textClientSuite(async () => farAway(await store()));
-  brokenLinesSuite(store);
+  if (isComplete) {
+    clientSuite(async () => farAway(await store()));
+    textClientSuite(async () => farAway(await store()));
+    brokenLinesSuite(store);
+  }
   brokenClusterSuite(() => cluster);
 }

@@ -101,7 +101,15 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
       await call('kv/txn', { success: names.map((key) => ({ request_put: { key: key64(key), value: key64('v') } })) });
     }
     await open('keys');
-    await page.getByRole('treeitem', { name: '/flat/' }).click();
+    await editor().waitFor({ state: 'detached' });
+    // A click can miss while the tree is being refreshed.
+    const folder = page.getByRole('treeitem', { name: /^\/flat\// });
+    await expect
+      .poll(async () => {
+        if ((await folder.getAttribute('aria-expanded')) === 'false') await folder.click();
+        return folder.getAttribute('aria-expanded');
+      })
+      .toBe('true');
     await page.getByText('k0000').waitFor();
     const tree = page.getByRole('tree');
     await expect

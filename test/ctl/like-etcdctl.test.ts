@@ -48,7 +48,7 @@ describe.skipIf(peers === undefined)('rosterctl prints the same for Roster as fo
   it.each([
     ['for keys, leases, watches and members in every format', script],
     ['for invalid commands', mistakes],
-  ] as const)('%s', { timeout: 240_000 }, async (_name, steps) => {
+  ] as const)('%s', async (_name, steps) => {
     const { etcd } = peers!;
     const [theirs, ours] = [await startEtcd(etcd), await startRoster()];
     try {

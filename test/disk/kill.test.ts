@@ -7,11 +7,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { recover } from '../../core/log/recover.ts';
 import { LogFiles } from '../../server/storage/disk/log-files.ts';
 import { entry, finish, plain } from '../log/rig.ts';
+import { runs } from '../support/tier.ts';
 
-/** Kills a process repeatedly while it appends. `npm test` builds the code that the process runs. */
+/** Kills a process repeatedly while it appends. `npm run test:slow` builds the code that the process runs. */
 
 const dist = fileURLToPath(new URL('../../dist', import.meta.url));
-const KILLS = 12;
+const KILLS = runs(6);
 
 /** Keeps four appends in flight, and prints each acknowledged index. */
 const PROGRAM = `

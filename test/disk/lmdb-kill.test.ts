@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Prng } from '../../core/util/prng.ts';
 import { LmdbBackend } from '../../server/storage/disk/lmdb-backend.ts';
+import { byTier } from '../support/tier.ts';
 
 /**
  * A child process commits one generation of rows after another and is killed at any time. The database must then hold
@@ -120,7 +121,7 @@ describe('LmdbBackend after SIGKILL or a full disk', () => {
     async (extra) => {
       const prng = new Prng(extra + 1);
       let before = 0;
-      for (let round = 0; round < 8; round++) {
+      for (let round = 0; round < byTier({ ci: 4, soak: 50 }); round++) {
         const child = spawn(process.execPath, ['child.js', directory, String(extra)], { cwd: workshop });
         const seen = lines(child);
         const gone = exit(child);

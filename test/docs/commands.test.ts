@@ -3,9 +3,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { rosterctl } from '../ctl/run-ctl.ts';
+import { rosterMain } from '../support/roster.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const programs: Record<string, string> = { roster: 'dist/server/main.js', rosterctl: 'dist/ctl/main.js' };
 
 /** The words of each `roster` and `rosterctl` command of a page, in code blocks and in running text. */
 function commandsOf(text: string): string[][] {
@@ -20,8 +21,16 @@ function commandsOf(text: string): string[][] {
       .trim()
       .split(/\s+/);
     while (words[0] === 'npx' || /^[A-Z_]+=/.test(words[0] ?? '')) words.shift();
-    return words[0]! in programs && words.length > 1 ? [words] : [];
+    return /^roster(?:ctl)?$/.test(words[0] ?? '') && words.length > 1 ? [words] : [];
   });
+}
+
+async function outputOf(program: string, args: string[]): Promise<string> {
+  const { stdout, stderr } =
+    program === 'rosterctl'
+      ? await rosterctl(args)
+      : await promisify(execFile)(process.execPath, [rosterMain, ...args]).catch((error) => error);
+  return `${stdout}${stderr}`;
 }
 
 const helps = new Map<string, Promise<string>>();
@@ -33,25 +42,13 @@ function helpOf([program, ...words]: string[]): Promise<string> {
   if (program === 'roster' && (command.length === 0 || command.join(' ') === 'config check'))
     command.splice(0, 2, 'serve');
   const line = [program, ...command].join(' ');
-  if (!helps.has(line)) {
-    const args = [`${root}/${programs[program!]}`, ...command, '--help'];
-    helps.set(
-      line,
-      promisify(execFile)(process.execPath, args).then(
-        ({ stdout }) => stdout,
-        (error) => `${error.stderr}`,
-      ),
-    );
-  }
+  if (!helps.has(line)) helps.set(line, outputOf(program!, [...command, '--help']));
   return helps.get(line)!;
 }
 
 it('the documentation names only commands and flags that exist', async () => {
   const unknown: { page: string; command: string; missing: string[] }[] = [];
-  const { stdout: everywhere } = await promisify(execFile)(process.execPath, [
-    `${root}/${programs.rosterctl}`,
-    'options',
-  ]);
+  const everywhere = await outputOf('rosterctl', ['options']);
   const pages = ['README.md', 'CONTRIBUTING.md'].concat(
     readdirSync(`${root}/docs`, { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.md'))

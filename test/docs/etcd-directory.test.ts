@@ -5,7 +5,7 @@ import { followPage, readPage, waitFor } from './pages.ts';
 
 const FIRST = 'rosterctl --endpoints 10.0.0.1:2379';
 
-it('the page on data directories leads from etcd to Roster', { timeout: 600_000 }, async (context) => {
+it('the page on data directories leads from etcd to Roster', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(readPage('docs/etcd-directory.md'))!;
   // Every machine has a folder, in which the shell is when it runs the commands of that machine.

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { freePort } from '../support/ports.ts';
-import { rosterctlMain, rosterMain } from '../support/roster.ts';
+import { MEMBER_NODE_FLAGS, rosterctlMain, rosterMain } from '../support/roster.ts';
 
 const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
-/** For a whole page on a busy machine. */
-const TIMEOUT_MS = 220_000;
+/** For a whole page. It is below the timeout of a test, so that the error shows how far the page got. */
+const TIMEOUT_MS = 110_000;
 
 /** A ```sh block, and the ```text block after it with the expected output. */
 export interface Commands {
@@ -203,12 +203,12 @@ async function prepare(folder: string): Promise<void> {
   await mkdir(join(folder, 'bin'));
   await mkdir(join(folder, 'work', 'node_modules'), { recursive: true });
   await symlink(PACKAGE, join(folder, 'work', 'node_modules', 'rosterd'));
-  for (const [name, main] of [
-    ['roster', rosterMain],
-    ['rosterctl', rosterctlMain],
+  for (const [name, args] of [
+    ['roster', [...MEMBER_NODE_FLAGS, rosterMain]],
+    ['rosterctl', [rosterctlMain]],
   ] as const) {
     const file = join(folder, 'bin', name);
-    await writeFile(file, `#!/bin/sh\nexec '${process.execPath}' '${main}' "$@"\n`);
+    await writeFile(file, `#!/bin/sh\nexec '${process.execPath}' '${args.join("' '")}' "$@"\n`);
     await chmod(file, 0o755);
   }
   await symlink(process.execPath, join(folder, 'bin', 'node'));

@@ -9,9 +9,10 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { eventually } from '../registrator/wait.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { runs } from '../support/tier.ts';
 import { Actor } from './road/stage.ts';
 
-const KILLS = 3;
+const KILLS = runs(3);
 const READERS = 10;
 const CONTENDERS = 6;
 

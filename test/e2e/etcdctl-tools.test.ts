@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
+import { TIER } from '../support/tier.ts';
 
 /** Long-running commands of Debian's `etcdctl`: mirrors, snapshots, alarms, locks and elections. */
 const etcd = findPeer('etcd') ?? '';
@@ -13,7 +14,8 @@ const etcdctl = findPeer('etcdctl') ?? '';
 /** Off by default, because the load takes a minute and its result depends on the machine. */
 const PERF = process.env.ROSTER_CHECK_PERF === '1';
 const COMMAND_TIMEOUT_MS = 30_000;
-const WAIT = { timeout: 30_000 };
+/** Each attempt starts etcdctl. */
+const WAIT = { timeout: 30_000, interval: 500 };
 const VALUE_BYTES = 100_000;
 
 interface Server {
@@ -92,10 +94,10 @@ const put = (key: string, value: string) => ({ request_put: { key: base64(key), 
 
 describe.skipIf(etcd === '' || etcdctl === '')('etcdctl make-mirror', () => {
   it.each([
-    ['roster', 'roster'],
+    ...(TIER === 'soak' ? [['roster', 'roster'] as const] : []),
     ['roster', 'etcd'],
     ['etcd', 'roster'],
-  ] as const)('copies %s to %s, and follows its changes', { timeout: 120_000 }, async (from, to) => {
+  ] as const)('copies %s to %s, and follows its changes', async (from, to) => {
     const [source, target] = await Promise.all([start(from), start(to)]);
     // make-mirror copies more than one page at first.
     for (let i = 0; i < 12; i++) {

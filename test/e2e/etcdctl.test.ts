@@ -7,7 +7,7 @@ import { adminScript, stricter } from './etcdctl-admin-script.ts';
 import { runScript, script } from './etcdctl-script.ts';
 
 describe('etcdctl', () => {
-  it('prints the same for users, roles and maintenance of Roster as of etcd', { timeout: 300_000 }, async (context) => {
+  it('prints the same for users, roles and maintenance of Roster as of etcd', async (context) => {
     const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
     const reference = await startEtcd(etcd);
     const roster = await startRoster();

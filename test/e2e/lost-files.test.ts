@@ -89,7 +89,7 @@ describe('a single member', () => {
 });
 
 describe('a member of three', () => {
-  it('recovers lost or damaged data from the others, or says what to do', { timeout: 300_000 }, async () => {
+  it('recovers lost or damaged data from the others, or says what to do', async () => {
     const { members, client } = await start(3);
     const [, second, third] = members as [RunningMember, RunningMember, RunningMember];
     const restart = async (member: RunningMember, lose: () => void) => {

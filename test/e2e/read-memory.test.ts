@@ -14,7 +14,7 @@ afterEach(async () => {
   await roster?.stop();
 });
 
-it('lives while many clients read all keys at once, over every API', { timeout: 300_000 }, async () => {
+it('lives while many clients read all keys at once, over every API', async () => {
   vi.stubEnv('NODE_OPTIONS', `--max-old-space-size=${HEAP_MIB}`);
   roster = await startRoster();
   const { endpoint } = roster;

@@ -3,10 +3,11 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type RunningCluster, rosterctlMain, startCluster } from '../support/roster.ts';
+import { byTier } from '../support/tier.ts';
 
 /** Releases while members, publishers and programs are killed. Options `a`, `b` and `c` have the same value in each. */
 const P = '/config/web/';
-const ROUNDS = 8;
+const ROUNDS = byTier({ ci: 3, soak: 24 });
 const WATCHER = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
 let cluster: RunningCluster;
@@ -61,7 +62,7 @@ it('no program ever sees half a release, whoever is killed', async () => {
   const all = (n: number) => ['a', 'b', 'c'].map((name) => `${name}=${n}`);
   expect(await ctl([P, ...all(0), '-m', 'first'])).toBe(0);
   const groups = [0, 1, 2, 3].map(startPrograms);
-  await expect.poll(() => latest.size, { timeout: 120_000 }).toBe(20);
+  await expect.poll(() => latest.size).toBe(20);
 
   for (let n = 1; n <= ROUNDS; n++) {
     const member = cluster.members[n % 3]!;
@@ -69,13 +70,13 @@ it('no program ever sees half a release, whoever is killed', async () => {
     if (isDown) await member.kill();
     groups[n % 4]!.kill('SIGKILL');
     // Killed at any time from its start to after its end, and then repeated.
-    await ctl([P, ...all(n), '-m', `${n}`, '--canary', '25%'], 150 * n);
+    await ctl([P, ...all(n), '-m', `${n}`, '--canary', '25%'], (1_200 * n) / ROUNDS);
     groups[n % 4] = startPrograms(n % 4);
     if (isDown) await member.start();
     // The trial has begun, or it has not: both ways lead to this release for everyone.
     const tried = `${P}@${n + 1}`;
     if ((await ctl([tried, '-m', 'for everyone'])) !== 0) expect(await ctl([P, ...all(n), '-m', `${n}`])).toBe(0);
-    await expect.poll(() => [...new Set(latest.values())], { timeout: 120_000 }).toEqual([String(n)]);
+    await expect.poll(() => [...new Set(latest.values())]).toEqual([String(n)]);
   }
   expect(mixed).toEqual([]);
 });

@@ -3,6 +3,7 @@ import { clientSuite, type Store } from '../conformance/client.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { startRoster } from '../support/roster.ts';
+import { TIER } from '../support/tier.ts';
 import { proxyOf } from './start.ts';
 
 /**
@@ -28,6 +29,9 @@ describe('the client in a namespace of Roster behind the proxy', () => {
   clientSuite(() => behindProxy(startRoster, '--namespace', 'tenants/a/'));
 });
 
-describe.skipIf(etcd === undefined)('the client against etcd behind the proxy', () => {
-  clientSuite(() => behindProxy(() => startEtcd(etcd)));
-});
+// In CI, etcdctl.test.ts covers the proxy in front of etcd.
+if (TIER === 'soak') {
+  describe.skipIf(etcd === undefined)('the client against etcd behind the proxy', () => {
+    clientSuite(() => behindProxy(() => startEtcd(etcd)));
+  });
+}

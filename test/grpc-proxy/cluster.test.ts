@@ -3,7 +3,7 @@ import { Client } from '../../client/client.ts';
 import { type RunningCluster, startCluster } from '../support/roster.ts';
 import { proxyOf } from './start.ts';
 
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 120_000;
 const WAIT = { timeout: 90_000, interval: 100 };
 
 let cluster: RunningCluster;

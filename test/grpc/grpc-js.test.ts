@@ -11,6 +11,7 @@ import { type GrpcHandler, grpcHandler } from '../../grpc/server/server.ts';
 import { createListener, type Listener } from '../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../server/transport/tls/tls.ts';
 import { CERTIFICATE, PRIVATE_KEY } from '../http2/certificate.ts';
+import { byTier } from '../support/tier.ts';
 
 /** Tests the server with an independent client, @grpc/grpc-js, over real sockets. */
 
@@ -187,9 +188,12 @@ describe('grpc-js', () => {
     expect(await judge.unknown('/no.Such/Method')).toMatchObject({ code: 12, details: 'unknown service no.Such' });
   });
 
-  it('receives the right response to each of 10,000 concurrent calls', async () => {
+  it('receives the right response to each of many concurrent calls', async () => {
     const answers = await Promise.all(
-      Array.from({ length: 10_000 }, (_, i) => judge.put({ key: `key ${i}`, lease: BigInt(i) }).answer),
+      Array.from(
+        { length: byTier({ quick: 2_000, ci: 10_000, soak: 10_000 }) },
+        (_, i) => judge.put({ key: `key ${i}`, lease: BigInt(i) }).answer,
+      ),
     );
     answers.forEach((answer, i) => {
       expect(answer.header?.revision).toBe(i);

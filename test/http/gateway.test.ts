@@ -2,6 +2,7 @@ import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { currentPath } from '../../server/api/gateway/old-prefix.ts';
 import { METHODS, TestMember } from '../auth/member.ts';
+import { byTier } from '../support/tier.ts';
 
 /** The JSON gateway: its paths, invalid requests and streams. */
 
@@ -303,15 +304,16 @@ describe('a stream', () => {
     await expect.poll(() => watch.lines.length).toBe(1);
     watch.pause();
     const value = base64('v'.repeat(9000));
-    const count = 1500;
+    const count = byTier({ quick: 300, ci: 1_500, soak: 1_500 });
     const put = () => post('/v3/kv/put', JSON.stringify({ key: base64('slow'), value }));
     for (let i = 0; i < count; i += 50) await Promise.all(Array.from({ length: 50 }, put));
     expect(watch.chunks).toHaveLength(1);
     watch.resume();
-    const versions = () =>
-      watch.lines.flatMap(({ result }) => (result!.events as { kv: { version: string } }[] | undefined) ?? []);
-    await expect.poll(() => versions().length, { timeout: 60_000 }).toBe(count);
-    expect(versions().map(({ kv }) => Number(kv.version))).toEqual(Array.from({ length: count }, (_, i) => i + 1));
+    await expect.poll(() => watch.chunks.at(-1)!.includes(`"version":"${count}"`)).toBe(true);
+    const events = watch.lines.flatMap(
+      ({ result }) => (result!.events as { kv: { version: string } }[] | undefined) ?? [],
+    );
+    expect(events.map(({ kv }) => Number(kv.version))).toEqual(Array.from({ length: count }, (_, i) => i + 1));
     watch.destroy();
     await expect.poll(watchers).toBe(0);
   });

@@ -108,6 +108,6 @@ describe('random HTTP/2 frames', () => {
       ),
       { numRuns: runs(600) },
     );
-    expect(survived).toBeGreaterThan(5); // otherwise the frames are too random to get past the first errors
+    expect(survived).toBeGreaterThan(runs(5)); // otherwise the frames are too random to get past the first errors
   });
 });

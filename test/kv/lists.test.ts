@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CHILDREN_PIECE_MAX } from '../../server/api/kv/children-call.ts';
 import { TestMember } from '../auth/member.ts';
+import { readMetric } from '../support/metrics.ts';
 import { Lines, send } from './http-requests.ts';
 
 let member: TestMember;
@@ -95,13 +96,15 @@ describe('GET ?prefix', () => {
     const reader = new Lines(member.url, '/kv/large/?prefix', { Accept: 'application/x-ndjson' });
     const response = await reader.response;
     response.pause();
-    await new Promise((resolve) => setTimeout(resolve, 300));
-    // The server has not read the rest from the store yet, so no buffer holds it.
-    expect(reader.lines.length).toBeLessThan(1500);
     // Other requests are served meanwhile.
     expect((await get('/kv/large/1?prefix&count')).count).toBe(1111);
+    const reads = () => readMetric(member.endpoint, 'etcd_mvcc_range_total');
+    const samples: number[] = [];
+    await expect.poll(async () => samples.unshift(await reads()) > 3 && samples[0] === samples[3]).toBe(true);
     response.resume();
     await expect.poll(() => reader.over).toBe(true);
+    // The server reads the rest from the store only now, so no buffer has held it.
+    expect(await reads()).toBeGreaterThan(samples[0]!);
     const kvs = reader.messages.slice(0, -1).map(({ key }) => key);
     expect(kvs).toEqual([...keys].sort());
   });

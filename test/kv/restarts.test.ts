@@ -2,7 +2,7 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
-import { runs, setting } from '../support/tier.ts';
+import { byTier, runs, setting } from '../support/tier.ts';
 import { send } from './http-requests.ts';
 
 /**
@@ -15,7 +15,7 @@ const WATCHES = setting('ROSTER_KV_WATCHES', runs(30));
 const RETRY_MS = 50;
 /** Writes before the first restart, between the two, and after the second. */
 const WRITES_PER_PHASE = 15;
-const TIMEOUT_MS = 900_000;
+const TIMEOUT_MS = byTier({ ci: 120_000, soak: 900_000 });
 
 let server: RunningRoster;
 beforeAll(async () => {
@@ -177,7 +177,7 @@ it(
     let over = false;
     const everyone = (connections: number) => () =>
       watchers.filter((watcher) => watcher.connections < connections).length;
-    const patience = { timeout: 200_000, interval: 200 };
+    const patience = { timeout: TIMEOUT_MS / 2, interval: 200 };
     try {
       for (const watcher of watchers) watcher.connect();
       await expect.poll(everyone(1), patience).toBe(0);

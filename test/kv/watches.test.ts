@@ -1,4 +1,5 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
@@ -222,6 +223,11 @@ class Rig {
   }
 }
 
+function useFakeTimeouts(): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
 describe('WatchAnswer', () => {
   it('splits a response into one message per revision', async () => {
     const rig = new Rig({});
@@ -282,25 +288,30 @@ describe('WatchAnswer', () => {
   });
 
   it('keeps the connection when the client reads the reason in time', async () => {
+    useFakeTimeouts();
     const rig = new Rig({ stallMs: 30, cutMs: 300 });
     rig.send({ created: true });
     while (rig.send({ events: [rig.event(6, 'k', 300_000)] }));
-    await expect.poll(() => rig.over).toBe(1);
+    vi.advanceTimersByTime(30 + 299);
+    expect(rig.over).toBe(1);
     expect((await rig.response!.text()).trim().split('\n').at(-1)).toContain('read nothing');
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    vi.runAllTimers();
     expect(rig.cuts).toBe(0);
   });
 
   it('keeps the watch when the client resumes reading in time', async () => {
+    useFakeTimeouts();
     const rig = new Rig({ stallMs: 200 });
     rig.send({ created: true });
     while (rig.send({ events: [rig.event(6, 'k', 300_000)] }));
     let drained = 0;
     rig.answer.onDrain = () => drained++;
+    vi.advanceTimersByTime(199);
     const reader = rig.response!.body!.getReader();
     for (let i = 0; i < 4; i++) await reader.read();
-    await expect.poll(() => drained).toBe(1);
-    await new Promise((resolve) => setTimeout(resolve, 400));
+    await setImmediate();
+    expect(drained).toBe(1);
+    vi.runAllTimers();
     expect({ cuts: rig.cuts, over: rig.over }).toEqual({ cuts: 0, over: 0 });
     await reader.cancel();
     expect({ cancelled: rig.cancelled, over: rig.over }).toEqual({ cancelled: 1, over: 1 });

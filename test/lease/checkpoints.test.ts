@@ -308,6 +308,6 @@ it('random changes of leader and lost entries never end a lease before the time 
     { numRuns: runs(500), seed: 11 },
   );
   // The random runs must include expiries and reduced TTLs.
-  expect(expiries).toBeGreaterThan(100);
-  expect(reduced).toBeGreaterThan(100);
+  expect(expiries).toBeGreaterThan(runs(100));
+  expect(reduced).toBeGreaterThan(runs(100));
 });

@@ -317,5 +317,5 @@ it('random operations never expire a lease early and never miss an expiry', () =
     }),
     { numRuns: runs(300), seed: 3 },
   );
-  expect(expiries).toBeGreaterThan(300);
+  expect(expiries).toBeGreaterThan(runs(300));
 });

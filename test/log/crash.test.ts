@@ -9,7 +9,6 @@ import { Driver } from './model.ts';
 /** Power or the process fails at every point of random histories, in many ways at each. */
 
 /** Each test runs at least ten thousand recoveries, also on a slow machine. */
-const TIMEOUT = { timeout: 300_000 };
 /** Above this many independent pieces, subsets are drawn at random instead of enumerated. */
 const PIECES_MAX = 6;
 const DRAWS = 24;
@@ -38,10 +37,10 @@ function sectorsOf(operation: DiskOperation, sectorBytes: number): number {
 }
 
 describe('crashes', () => {
-  it('lose nothing acknowledged and invent nothing, whichever of the pending pages were written', TIMEOUT, () => {
+  it('lose nothing acknowledged and invent nothing, whichever of the pending pages were written', () => {
     let images = 0;
     for (const sectorBytes of [512, 4096]) {
-      for (let seed = 1; seed <= 20; seed++) {
+      for (let seed = 1; seed <= runs(20); seed++) {
         const random = new Prng(seed);
         const driver = new Driver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
         for (let step = 0; step < 100; step++) {
@@ -58,10 +57,10 @@ describe('crashes', () => {
         driver.check(driver.disk.afterPowerLoss(() => false));
       }
     }
-    expect(images).toBeGreaterThan(10_000);
+    expect(images).toBeGreaterThan(runs(10_000));
   });
 
-  it('lose nothing acknowledged in a series of kills, power losses, failed syncs and stops', TIMEOUT, () => {
+  it('lose nothing acknowledged in a series of kills, power losses, failed syncs and stops', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 40 }), fc.constantFrom(512, 4096), (seed, sectorBytes) => {
         const random = new Prng(seed);

@@ -2,12 +2,14 @@ import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../core/wire/stored.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
+import { byTier } from '../support/tier.ts';
 import { append, close, entry, examine, open } from './rig.ts';
 
 /** Damages every bit and every sector of a small log, one at a time. */
 
 /** Each test runs thousands of recoveries, also on a slow machine. */
-const TIMEOUT = { timeout: 300_000 };
+/** The quick tier flips one bit of each byte. */
+const BITS_PER_BYTE = byTier({ quick: 1, ci: 8, soak: 8 });
 const SEGMENT_BYTES = 2048;
 const ENTRIES_PER_FRAME = 2;
 /** Header and state, two entries with 200 and 125 bytes of data. */
@@ -47,34 +49,37 @@ function missing({ disk, log }: Sample): number | 'damaged' {
   return (log.length - found.entries.length) / ENTRIES_PER_FRAME;
 }
 
-/** Flips each bit of `files` by itself and counts the results. */
+/** Flips the bits of `files` one at a time and counts the results. */
 function flipEach(log: Sample, files: readonly string[]): Map<number | 'damaged', number> {
   const counts = new Map<number | 'damaged', number>();
   for (const name of files) {
-    for (let bit = 0; bit < SEGMENT_BYTES * 8; bit++) {
-      log.disk.corrupt(name, bit >> 3, 1 << (bit & 7));
-      const seen = missing(log);
-      log.disk.corrupt(name, bit >> 3, 1 << (bit & 7));
-      counts.set(seen, (counts.get(seen) ?? 0) + 1);
+    for (let at = 0; at < SEGMENT_BYTES; at++) {
+      for (let i = 0; i < BITS_PER_BYTE; i++) {
+        const mask = 1 << ((at + i) % 8);
+        log.disk.corrupt(name, at, mask);
+        const seen = missing(log);
+        log.disk.corrupt(name, at, mask);
+        counts.set(seen, (counts.get(seen) ?? 0) + 1);
+      }
     }
   }
   return counts;
 }
 
 describe('one flipped bit', () => {
-  it('is reported or has no effect in a closed log; no entry is lost or invented', TIMEOUT, () => {
+  it('is reported or has no effect in a closed log; no entry is lost or invented', () => {
     const log = sample(true);
     expect(log.files).toHaveLength(4);
     const counts = flipEach(log, log.files);
     expect([...counts.keys()].sort()).toEqual([0, 'damaged']);
-    expect(counts.get('damaged')).toBeGreaterThan(25_000);
+    expect(counts.get('damaged')).toBeGreaterThan(3_125 * BITS_PER_BYTE);
   });
 
-  it('costs at most the last record in a log that was not closed', TIMEOUT, () => {
+  it('costs at most the last record in a log that was not closed', () => {
     const log = sample(false);
     const counts = flipEach(log, log.files.slice(-2));
     expect([...counts.keys()].sort()).toEqual([0, 1, 'damaged']);
-    expect(counts.get(1)).toBe(FRAME_BYTES * 8);
+    expect(counts.get(1)).toBe(FRAME_BYTES * BITS_PER_BYTE);
   });
 });
 

@@ -108,22 +108,26 @@ class Run {
 
 describe('a crash after any disk operation', () => {
   for (const pageBytes of [512, 4096]) {
-    it(`loses nothing acknowledged with pages of ${pageBytes} bytes, and the log stays writable`, FULL ? { timeout: 3_600_000 } : {}, () => {
-      const seen = new Set<DiskOperation['kind']>();
-      let states = 0;
-      let opened = 0;
-      for (let seed = 1; seed <= SEEDS; seed++) {
-        const run = new Run(seed, pageBytes);
-        run.run();
-        for (const kind of run.seen) seen.add(kind);
-        states += run.states;
-        opened += run.opened;
-      }
-      if (FULL) console.log(`${states} states with pages of ${pageBytes} bytes; ${opened} of them opened again`);
-      expect(states).toBeGreaterThan(500 * SEEDS);
-      // A short run may neither rename nor remove a file.
-      for (const kind of ['create', 'write', ...(FULL ? (['rename', 'remove'] as const) : [])] as const)
-        expect([...seen]).toContain(kind);
-    });
+    it(
+      `loses nothing acknowledged with pages of ${pageBytes} bytes, and the log stays writable`,
+      FULL ? { timeout: 3_600_000 } : {},
+      () => {
+        const seen = new Set<DiskOperation['kind']>();
+        let states = 0;
+        let opened = 0;
+        for (let seed = 1; seed <= SEEDS; seed++) {
+          const run = new Run(seed, pageBytes);
+          run.run();
+          for (const kind of run.seen) seen.add(kind);
+          states += run.states;
+          opened += run.opened;
+        }
+        if (FULL) console.log(`${states} states with pages of ${pageBytes} bytes; ${opened} of them opened again`);
+        expect(states).toBeGreaterThan(500 * SEEDS);
+        // A short run may neither rename nor remove a file.
+        for (const kind of ['create', 'write', ...(FULL ? (['rename', 'remove'] as const) : [])] as const)
+          expect([...seen]).toContain(kind);
+      },
+    );
   }
 });

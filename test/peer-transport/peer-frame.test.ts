@@ -55,7 +55,7 @@ describe('frames', () => {
       }),
       { numRuns: runs(2000) },
     );
-    expect(refused).toBeGreaterThan(400);
+    expect(refused).toBeGreaterThan(runs(400));
   });
 });
 

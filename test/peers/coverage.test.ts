@@ -168,10 +168,7 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
   const stops: (() => Promise<void>)[] = [];
   // New servers for each attempt, because the requests change what they hold.
   beforeEach(async () => {
-    const [one, other] = await Promise.all([
-      startEtcd(etcd),
-      startRoster(),
-    ]);
+    const [one, other] = await Promise.all([startEtcd(etcd), startRoster()]);
     stops.push(
       () => one.stop(),
       () => other.stop(),

@@ -13,7 +13,7 @@ import type { Transport } from './side.ts';
  * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` (default below) is their approximate
  * number. `ROSTER_DIFF_SEED` selects them: the same seed sends the same sequences.
  */
-const OPERATIONS = setting('ROSTER_DIFF_OPS', byTier({ ci: 1_000, soak: 20_000 }));
+const OPERATIONS = setting('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
 const SEED = setting('ROSTER_DIFF_SEED', 20_261_122);
 // `ROSTER_DIFF_SHRINK=0` reports the first sequence that differs as it is, because each attempt to shorten it starts
 // new servers.

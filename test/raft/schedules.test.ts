@@ -313,7 +313,7 @@ class Schedule {
 }
 
 describe('random schedules', () => {
-  it(`${SEEDS} seeds keep every safety property, and make progress once the faults end`, { timeout: 600_000 }, () => {
+  it(`${SEEDS} seeds keep every safety property, and make progress once the faults end`, () => {
     const counts = new Counts();
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const schedule = new Schedule(seed, counts);

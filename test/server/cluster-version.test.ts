@@ -96,6 +96,7 @@ describe('keepClusterVersion()', () => {
     const stop = new AbortController();
     const proposed: object[] = [];
     let isLeader = false;
+    let rounds = 0;
     const world = {
       node: {
         propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void) {
@@ -104,7 +105,10 @@ describe('keepClusterVersion()', () => {
           done({} as never);
           stop.abort();
         },
-        status: () => ({ isLeader, id: 1n, leader: 1n, isLearner: false, term: 1, commitIndex: 0, appliedIndex: 0 }),
+        status() {
+          rounds++;
+          return { isLeader, id: 1n, leader: 1n, isLearner: false, term: 1, commitIndex: 0, appliedIndex: 0 };
+        },
       },
       selfId: 1n,
       own: { etcdserver: '3.7.1', release: '0.2.0' },
@@ -116,7 +120,7 @@ describe('keepClusterVersion()', () => {
       },
     };
     const kept = keepClusterVersion(world, stop.signal);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await expect.poll(() => rounds).toBeGreaterThan(1);
     expect(proposed).toEqual([]);
     isLeader = true;
     await kept;

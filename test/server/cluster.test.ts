@@ -1,6 +1,7 @@
 import { closeSync, existsSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { readMetric } from '../support/metrics.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../support/roster.ts';
 
 /** Three real members. Each test continues with the cluster that the previous one has left. */
@@ -170,16 +171,20 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
   });
 
   it('send a snapshot to a member that needs log entries which are compacted', async () => {
-    const { others } = await leader();
+    const { lead, others } = await leader();
     const [down, up] = others;
     await down!.kill();
     for (let i = 0; i < 200; i++) await put(up!, `snap/${i % 50}`, String(i));
-    // The next commit of the backend compacts the log.
-    await new Promise((resolve) => setTimeout(resolve, 500));
-    await put(up!, 'snap/last', 'x');
+    // A commit of the backend compacts the log. One that is under way may have begun before these writes.
+    for (const member of [lead, up!]) {
+      const commits = () => readMetric(member.endpoint, 'etcd_disk_backend_commit_duration_seconds_count');
+      const before = await commits();
+      await expect.poll(() => put(up!, 'snap/last', 'x').then(commits)).toBeGreaterThan(before + 1);
+    }
     await down!.start();
     expect(await get(down!, 'snap/last')).toBe('x');
     expect(await get(down!, 'snap/49', true)).toBe('199');
+    await expect.poll(() => readMetric(down!.endpoint, 'etcd_network_snapshot_receive_success')).toBeGreaterThan(0);
     expect(existsSync(join(down!.dataDir, 'member', 'db.current')), 'a received database has taken its place').toBe(
       true,
     );

@@ -9,7 +9,6 @@ import { type RunningCluster, type RunningMember, rosterctlMain, rosterMain, sta
  * Mistakes that operators make with data directories. Each must end with one sentence that says what to do, not with an
  * assertion.
  */
-const TIMEOUT_MS = 240_000;
 const run = promisify(execFile);
 
 let cluster: RunningCluster;
@@ -66,7 +65,7 @@ async function followAdvice(sentence: string, member: RunningMember, through: Ru
   await member.start(['--initial-cluster-state', 'existing']);
 }
 
-describe('mistakes with data directories', { timeout: TIMEOUT_MS }, () => {
+describe('mistakes with data directories', () => {
   it('a member with an old copy of its directory is refused at every start until it is added again', async () => {
     cluster = await startCluster(3);
     const lead = await leader();

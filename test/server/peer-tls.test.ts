@@ -55,65 +55,61 @@ it('three members form a cluster over TLS, and refuse one whose certificate has 
   }
 });
 
-it.skipIf(!hasOpenssl)(
-  'members replace certificates and authorities under load without a failed request',
-  { timeout: 180_000 },
-  async () => {
-    const [ours, theirs] = [new Authority('ours'), new Authority('theirs')];
-    const write = async (cert: string, key: string, ca: string) => {
-      await file('rotating.key', key);
-      await file('rotating.pem', cert);
-      await file('rotating-ca.pem', ca);
-    };
-    const first = ours.issue('member');
-    await write(first.cert, first.key, ours.cert);
-    const cluster = await startCluster(
-      3,
-      [
-        '--peer-cert-file',
-        join(folder, 'rotating.pem'),
-        '--peer-key-file',
-        join(folder, 'rotating.key'),
-        '--peer-trusted-ca-file',
-        join(folder, 'rotating-ca.pem'),
-        '--peer-client-cert-auth',
-      ],
-      'https',
-    );
-    const [one, two, three] = cluster.members;
-    let [done, puts] = [false, 0];
-    const failures: unknown[] = [];
-    const put = { method: 'POST', body: JSON.stringify({ key: Buffer.from('k').toString('base64') }) };
-    const load = [one!, two!].map(async ({ endpoint }) => {
-      while (!done) {
-        const status = await fetch(`http://${endpoint}/v3/kv/put`, put).then((response) => response.status, String);
-        if (status === 200) puts++;
-        else failures.push(status);
-      }
-    });
-    const reloads = () => cluster.members.map(({ log }) => log.split('TLS files reloaded').length);
-    const rotate = async (cert: string, key: string, ca: string) => {
-      const [before, putsBefore] = [reloads(), puts];
-      await write(cert, key, ca);
-      await expect.poll(() => reloads().every((count, i) => count > before[i]!), { timeout: 30_000 }).toBe(true);
-      await expect.poll(() => puts > putsBefore + 20, { timeout: 30_000 }).toBe(true);
-    };
-    try {
-      const second = theirs.issue('member');
-      await rotate(first.cert, first.key, ours.cert + theirs.cert);
-      await rotate(second.cert, second.key, ours.cert + theirs.cert);
-      await rotate(second.cert, second.key, theirs.cert);
-      // New connections in both directions must work with the new authority alone.
-      await three!.terminate();
-      await three!.start();
-      await expect.poll(() => three!.log, { timeout: 30_000 }).toContain('connected to a member');
-    } finally {
-      done = true;
-      await Promise.all(load);
-      await cluster.stop();
-      ours.remove();
-      theirs.remove();
+it.skipIf(!hasOpenssl)('members replace certificates and authorities under load without a failed request', async () => {
+  const [ours, theirs] = [new Authority('ours'), new Authority('theirs')];
+  const write = async (cert: string, key: string, ca: string) => {
+    await file('rotating.key', key);
+    await file('rotating.pem', cert);
+    await file('rotating-ca.pem', ca);
+  };
+  const first = ours.issue('member');
+  await write(first.cert, first.key, ours.cert);
+  const cluster = await startCluster(
+    3,
+    [
+      '--peer-cert-file',
+      join(folder, 'rotating.pem'),
+      '--peer-key-file',
+      join(folder, 'rotating.key'),
+      '--peer-trusted-ca-file',
+      join(folder, 'rotating-ca.pem'),
+      '--peer-client-cert-auth',
+    ],
+    'https',
+  );
+  const [one, two, three] = cluster.members;
+  let [done, puts] = [false, 0];
+  const failures: unknown[] = [];
+  const put = { method: 'POST', body: JSON.stringify({ key: Buffer.from('k').toString('base64') }) };
+  const load = [one!, two!].map(async ({ endpoint }) => {
+    while (!done) {
+      const status = await fetch(`http://${endpoint}/v3/kv/put`, put).then((response) => response.status, String);
+      if (status === 200) puts++;
+      else failures.push(status);
     }
-    expect(failures).toEqual([]);
-  },
-);
+  });
+  const reloads = () => cluster.members.map(({ log }) => log.split('TLS files reloaded').length);
+  const rotate = async (cert: string, key: string, ca: string) => {
+    const [before, putsBefore] = [reloads(), puts];
+    await write(cert, key, ca);
+    await expect.poll(() => reloads().every((count, i) => count > before[i]!), { timeout: 30_000 }).toBe(true);
+    await expect.poll(() => puts > putsBefore + 20, { timeout: 30_000 }).toBe(true);
+  };
+  try {
+    const second = theirs.issue('member');
+    await rotate(first.cert, first.key, ours.cert + theirs.cert);
+    await rotate(second.cert, second.key, ours.cert + theirs.cert);
+    await rotate(second.cert, second.key, theirs.cert);
+    // New connections in both directions must work with the new authority alone.
+    await three!.terminate();
+    await three!.start();
+    await expect.poll(() => three!.log, { timeout: 30_000 }).toContain('connected to a member');
+  } finally {
+    done = true;
+    await Promise.all(load);
+    await cluster.stop();
+    ours.remove();
+    theirs.remove();
+  }
+  expect(failures).toEqual([]);
+});

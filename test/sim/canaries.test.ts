@@ -1,17 +1,16 @@
 /**
- * Puts known bugs back into the code, one at a time. The simulator must find each of them with the right checker. These
- * tests cover the bugs that show within a few schedules; `npm run sim -- --canaries` searches for all of them and
- * prints how many schedules each one took.
+ * Puts known bugs back into the code, one at a time. The simulator must find each of them with the right checker. CI
+ * covers the bugs that show within a few schedules, and a soak covers all.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { byTier } from '../support/tier.ts';
 import { CANARIES } from './canaries.ts';
 import { type Compiled, compile } from './compiled.ts';
 import { patched } from './patch-loader.ts';
 
-const TIMEOUT_MS = 600_000;
-const QUICK_SCHEDULES_MAX = 10;
+const SCHEDULES_MAX = byTier({ ci: 10, soak: Infinity });
 
 let compiled: Compiled;
 beforeAll(async () => {
@@ -32,11 +31,11 @@ describe('canaries', () => {
     expect(() => patched('a a', { file: 'x', find: 'a', replace: 'b' })).toThrow('canary: 2 times in x: a');
   });
 
-  const quick = CANARIES.filter(({ schedulesMax }) => schedulesMax <= QUICK_SCHEDULES_MAX);
-  it.each(quick)('$name', { timeout: TIMEOUT_MS }, async ({ name }) => {
+  const chosen = CANARIES.filter(({ schedulesMax }) => schedulesMax <= SCHEDULES_MAX);
+  it.each(chosen)('$name', async ({ name }) => {
     const { code, output } = await compiled.sim('--canaries', '--only', name, '--workers', '1');
     console.log(output.trimEnd());
-    expect(output).toContain('1 of 1 found');
+    expect(output).toMatch(/^([1-9]) of \1 found/m);
     expect(code).toBe(0);
   });
 });

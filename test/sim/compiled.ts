@@ -28,7 +28,8 @@ export interface Compiled {
 export async function compile(): Promise<Compiled> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-sim-'));
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
-  const options = ['--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+  // `npm run check` checks the types.
+  const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
   await run(tsc, ['-p', join(ROOT, 'test', 'sim', 'tsconfig.json'), ...options]);
   // package.json declares that the files are ES modules.
   await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));

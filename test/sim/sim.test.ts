@@ -1,14 +1,14 @@
 /** Runs whole clusters through `npm run sim`, and tests how it handles failing runs. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { byTier } from '../support/tier.ts';
 import { BUGS } from './bugs.ts';
 import { type Compiled, compile } from './compiled.ts';
 import { runSeed, type Task } from './seed-run.ts';
 import { FAULTS, settingsOf } from './settings.ts';
 import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';
 
-/** As many as a test run has time for. `npm run sim -- --seeds 2000` is a separate step. */
-const SEEDS = 60;
-const TIMEOUT_MS = 1_200_000;
+const SEEDS = byTier({ ci: 60, soak: 2_000 });
+const SEED_TIMEOUT_MS = 4_000;
 
 let compiled: Compiled;
 beforeAll(async () => {
@@ -17,8 +17,8 @@ beforeAll(async () => {
 afterAll(() => compiled.remove());
 
 describe('a cluster of production code', () => {
-  it(`keeps every promise over ${SEEDS} seeds`, { timeout: TIMEOUT_MS }, async () => {
-    const { code, output } = await compiled.sim('--seeds', `${SEEDS}`, '--workers', '1', '--no-shrink');
+  it(`keeps every promise over ${SEEDS} seeds`, { timeout: SEEDS * SEED_TIMEOUT_MS }, async () => {
+    const { code, output } = await compiled.sim('--seeds', `${SEEDS}`, '--no-shrink');
     console.log(output);
     expect(output).toMatch(new RegExp(`^${SEEDS} of ${SEEDS} seeds, 0 failed; \\d+ a minute`, 'm'));
     expect(code).toBe(0);
@@ -29,7 +29,7 @@ describe('a cluster of production code', () => {
       expect(output).toContain(what);
   });
 
-  it('runs the same way for a seed in any process', { timeout: TIMEOUT_MS }, async () => {
+  it('runs the same way for a seed in any process', async () => {
     for (const seed of [3, 4]) {
       const { output } = await compiled.sim('--seed', `${seed}`);
       expect(JSON.parse(output)).toEqual(runSeed({ seed }));
@@ -39,7 +39,7 @@ describe('a cluster of production code', () => {
 });
 
 describe('a run that fails', () => {
-  it('is reduced to a smaller one that breaks the same promise', { timeout: TIMEOUT_MS }, async () => {
+  it('is reduced to a smaller one that breaks the same promise', async () => {
     const run = (task: Task) => Promise.resolve(runSeed(task, BUGS.hastyLog()));
     const failed = await run({ seed: 22 });
     if (failed.ok) return expect.fail('the bug was not found');
@@ -51,7 +51,7 @@ describe('a run that fails', () => {
     expect(runSeed({ seed: 22, settings: small.settings }, BUGS.hastyLog())).toEqual(small.outcome);
   });
 
-  it('can be replayed with --seed and --settings', { timeout: TIMEOUT_MS }, async () => {
+  it('can be replayed with --seed and --settings', async () => {
     const changes = JSON.stringify({ faultMs: 100, clients: 0, watchers: 0, loss: 1, staysDead: 0 });
     const { code, output } = await compiled.sim('--seed', '1', '--settings', changes);
     expect(output).toContain('"ok":true');

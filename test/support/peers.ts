@@ -5,7 +5,7 @@ import type { TestContext } from 'vitest';
 
 /** Programs that some tests need, with their Debian packages. */
 const packages = {
-  chromium: 'chromium',
+  chromium: 'chromium-headless-shell',
   etcd: 'etcd-server',
   etcdctl: 'etcd-client',
   nginx: 'nginx',
@@ -55,10 +55,11 @@ function find(peer: Peer): string | undefined {
     return folders.map((folder) => join(folder, 'consul')).find((path) => existsSync(path));
   }
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
+  // The headless shell is the same engine, and starts in a fraction of the time.
+  const names = peer === 'chromium' ? ['chromium-headless-shell', peer] : [peer];
+  const script = `PATH="$PATH:/usr/sbin:/sbin"; ${names.map((name) => `command -v ${name}`).join(' || ')}`;
   try {
-    return execFileSync('/bin/sh', ['-c', `PATH="$PATH:/usr/sbin:/sbin" command -v ${peer}`], {
-      encoding: 'utf8',
-    }).trim();
+    return execFileSync('/bin/sh', ['-c', script], { encoding: 'utf8' }).trim();
   } catch {
     return undefined;
   }

@@ -5,10 +5,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort } from './ports.ts';
+import { TIER } from './tier.ts';
 
 /** The compiled commands. `npm run test:slow` builds them first. */
 export const rosterMain = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
 export const rosterctlMain = fileURLToPath(new URL('../../dist/ctl/main.js', import.meta.url));
+
+/**
+ * Node's arguments for a short-lived member. On Node.js 20 a member optimizes its code early (v8-settings.ts), which costs
+ * a third of its CPU time in a test and pays off only later. A soak runs members as they are in production.
+ */
+export const MEMBER_NODE_FLAGS =
+  TIER !== 'soak' && Number.parseInt(process.versions.v8, 10) < 12 ? ['--interrupt-budget=600000'] : [];
 
 const START_TIMEOUT_MS = 60_000;
 const CHEAP_HASHES = ['--bcrypt-cost', '4'];
@@ -200,7 +208,7 @@ class Server {
   }
 
   launch(more: readonly string[] = []): void {
-    const command = [rosterMain, 'serve', ...CHEAP_HASHES, ...this.#flags, ...more];
+    const command = [...MEMBER_NODE_FLAGS, rosterMain, 'serve', ...CHEAP_HASHES, ...this.#flags, ...more];
     const child = spawn(process.execPath, command, { stdio: ['ignore', 'ignore', 'pipe'] });
     const log: string[] = [];
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => log.push(chunk));
@@ -226,7 +234,7 @@ class Server {
         child.kill('SIGKILL');
         throw new Error(`roster did not start on ${this.endpoint}:\n${this.log}`);
       }
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }
 }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Prng } from '../../core/util/prng.ts';
 import { findPeer } from '../support/peers.ts';
-import { setting } from '../support/tier.ts';
+import { byTier, setting } from '../support/tier.ts';
 import { type Json, masked, maskedEvent, type Side, type Step } from './side.ts';
 import { type Sides, startSides } from './sides.ts';
 
@@ -14,7 +14,7 @@ const etcd = findPeer('etcd');
 const seed = setting('FC_SEED', 2026);
 /** etcd keeps 1,000 events. */
 const OPERATIONS = 400;
-const ROUNDS = 2;
+const ROUNDS = byTier({ ci: 1, soak: 20 });
 
 /** Avoids two bugs of etcd's event history: it shows hidden keys, and treats `/a` as a parent of `/ab`. */
 const NAMES = ['a', 'b', 'c-d', 'e'];

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
 import { type Event, EventType } from '../../core/wire/messages.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { byTier } from '../support/tier.ts';
 import { type Json, Side } from './side.ts';
 
 /** The v2 and v3 APIs on the same keys. */
@@ -225,7 +226,7 @@ describe('many concurrent clients', () => {
   const CLIENTS = 50;
 
   it('compare and swap neither loses nor repeats an increment', async () => {
-    const each = 2;
+    const each = byTier({ ci: 1, soak: 5 });
     await form('PUT', '/counter', 'value=0');
     const increment = async (): Promise<void> => {
       for (;;) {

@@ -233,6 +233,6 @@ describe('watches on a follower that installs a snapshot', () => {
       }),
       { numRuns: runs(400) },
     );
-    expect(Math.min(tally.installs, tally.caughtUp, tally.canceled, tally.events)).toBeGreaterThan(50);
+    expect(Math.min(tally.installs, tally.caughtUp, tally.canceled, tally.events)).toBeGreaterThan(runs(50));
   });
 });

@@ -367,6 +367,6 @@ it('every watch receives its part of the history once, in order and completely',
     { numRuns: runs(300), seed: 7 },
   );
   // The random steps must have caused all of these events often enough.
-  for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(100);
-  expect(together).toBeGreaterThan(20);
+  for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(runs(100));
+  expect(together).toBeGreaterThan(runs(20));
 });

@@ -22,8 +22,9 @@ describe('the limits on Go templates', () => {
     [`{{seq 1 ${ITEMS_MAX + 1}}}`, growsList],
     ['{{$m := map}}{{range 100000}}{{$m = map "m" $m}}{{end}}{{$m}}', 'is nested too deeply'],
   ])('stop %s', (template, words) => {
-    expect(() => render(template)).toThrow(GoTemplateError);
-    expect(() => render(template)).toThrow(words);
+    expect(() => render(template)).toThrow(
+      expect.objectContaining({ constructor: GoTemplateError, message: expect.stringContaining(words) }),
+    );
   });
 
   it('allow large lists and output', () => {

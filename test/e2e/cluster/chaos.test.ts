@@ -14,7 +14,8 @@ import type { ClusterKind } from './processes.ts';
  * members' logs.
  */
 const number = (name: string, otherwise: number): number => setting(`CHAOS_${name}`, otherwise);
-const long = TIER === 'soak' || ['KILLS', 'PAUSES', 'PARTITIONS'].some((name) => process.env[`CHAOS_${name}`] !== undefined);
+const long =
+  TIER === 'soak' || ['KILLS', 'PAUSES', 'PARTITIONS'].some((name) => process.env[`CHAOS_${name}`] !== undefined);
 const kind = (process.env.CHAOS_KIND ?? 'roster') as ClusterKind;
 const seed = number('SEED', 20_261_122);
 const sizes = (process.env.CHAOS_SIZES ?? (long ? '3,5' : '3')).split(',').map(Number);
@@ -29,7 +30,8 @@ afterAll(() => console.log(lines.join('\n')));
 
 function optionsFor(size: number): ChaosOptions {
   const share = 1 / sizes.length;
-  const part = (name: string, shortRun: number): number => (long ? Math.ceil(number(name, byTier({ ci: 0, soak: 25 * shortRun })) * share) : shortRun);
+  const part = (name: string, shortRun: number): number =>
+    long ? Math.ceil(number(name, byTier({ ci: 0, soak: 25 * shortRun })) * share) : shortRun;
   const some = long ? Math.ceil(number('OTHERS', 10) * share) : 1;
   return {
     kind,

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Prng } from '../../../core/util/prng.ts';
 import { sleep } from '../../../host/wait.ts';
+import { byTier } from '../../support/tier.ts';
 import { atExit } from './at-exit.ts';
 import { Cluster } from './cluster.ts';
 import { SmallDisk } from './disk.ts';
@@ -85,7 +86,8 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
       flags: [...timing, ...flags[options.kind]],
       ...(disk === undefined ? {} : { firstDataDir: `${disk.folder}/data` }),
     });
-    const load = new Workload(cluster, { seed: options.seed, writers: 8, sharers: 8, watchers: 3, pauseMsMax: 20 });
+    const pauseMsMax = byTier({ ci: 100, soak: 20 });
+    const load = new Workload(cluster, { seed: options.seed, writers: 8, sharers: 8, watchers: 3, pauseMsMax });
     workload = load;
     workload.start();
     const faults = new Faults(cluster, prng, disk, (signal) => load.bulk(signal));

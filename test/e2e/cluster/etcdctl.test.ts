@@ -3,9 +3,7 @@ import { requirePeers } from '../../support/peers.ts';
 import { expectSameCommands } from '../../support/transcripts.ts';
 import { memberSession } from './etcdctl-session.ts';
 
-it('the member commands of etcdctl print the same for Roster as for etcd', {
-  timeout: 300_000,
-}, async (context) => {
+it('the member commands of etcdctl print the same for Roster as for etcd', async (context) => {
   const { etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
   // The sessions run in parallel, because they mostly wait. Both must clean up even if one fails.
   const sessions = [memberSession('etcd', etcdctl), memberSession('roster', etcdctl)];

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
-import { setting } from '../../support/tier.ts';
+import { byTier, setting } from '../../support/tier.ts';
 import { Cluster } from './cluster.ts';
 import { killLeader, terminateLeader } from './failover.ts';
 import type { ClusterKind } from './processes.ts';
@@ -10,8 +10,8 @@ import type { ClusterKind } from './processes.ts';
  * slow machines. To measure: `FAILOVER_KILLS=50 FAILOVER_TERMS=20 npx vitest run test/e2e/cluster/failover.test.ts`,
  * with `FAILOVER_KIND=etcd` for etcd.
  */
-const kills = setting('FAILOVER_KILLS', 3);
-const terms = setting('FAILOVER_TERMS', 3);
+const kills = setting('FAILOVER_KILLS', byTier({ ci: 2, soak: 50 }));
+const terms = setting('FAILOVER_TERMS', byTier({ ci: 2, soak: 20 }));
 const kind = (process.env.FAILOVER_KIND ?? 'roster') as ClusterKind;
 const installed = kind === 'roster' || findPeer('etcd') !== undefined;
 
@@ -43,7 +43,9 @@ describe.skipIf(!installed)('failover', () => {
     expect(Math.max(...times)).toBeLessThan(BOUND_MS);
   });
 
-  it(`hands over when the leader is stopped, ${terms} times`, { timeout: 60_000 + terms * BOUND_MS }, async () => {
+  it(`transfers leadership before a stopped leader exits, ${terms} times`, {
+    timeout: 60_000 + terms * BOUND_MS,
+  }, async () => {
     const gaps: number[] = [];
     const silences: number[] = [];
     let failed = 0;
@@ -53,6 +55,8 @@ describe.skipIf(!installed)('failover', () => {
       silences.push(handover.silenceMs);
       failed += handover.failed;
       expect(handover.acknowledged).toBeGreaterThan(10);
+      // A leader sends heartbeats until it exits, so it learns of a successor only through a transfer.
+      expect(handover.log).toMatch(kind === 'roster' ? /a leader is known/ : /finished leadership transfer/);
     }
     tell(`longest gap of a writer around SIGTERM of the leader (${failed} writes failed)`, gaps);
     tell('longest silence of all writers together', silences);

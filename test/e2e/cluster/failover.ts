@@ -24,6 +24,8 @@ export interface Handover {
   readonly silenceMs: number;
   readonly acknowledged: number;
   readonly failed: number;
+  /** What the leader logged between SIGTERM and its exit. */
+  readonly log: string;
 }
 
 /**
@@ -91,7 +93,9 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
       ),
     );
     await sleep(STEADY_MS);
+    const logged = leader.tail(Infinity).length;
     await leader.terminate();
+    const log = leader.tail(Infinity).slice(logged);
     await sleep(STEADY_MS);
     leader.start();
     await leader.healthy();
@@ -99,6 +103,7 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
     const results = await Promise.all(writers);
     const all = results.flatMap(({ acknowledgedMs }) => acknowledgedMs).sort((a, b) => a - b);
     return {
+      log,
       silenceMs: longestGap(all),
       longestGapMs: Math.max(...results.map(({ longestGapMs }) => longestGapMs)),
       acknowledged: all.length,

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '../../support/ports.ts';
-import { rosterMain } from '../../support/roster.ts';
+import { MEMBER_NODE_FLAGS, rosterMain } from '../../support/roster.ts';
 import { atExit } from './at-exit.ts';
 
 export type ClusterKind = 'roster' | 'etcd';
@@ -175,13 +175,20 @@ export class Member {
     const { kind, name, dataDir, clientPort, peerPort } = this.place;
     const client = `http://127.0.0.1:${clientPort}`;
     const { main = rosterMain } = this.#launch;
-    const roster = main.endsWith('.js') ? [process.execPath, main, 'serve'] : [main, 'serve'];
+    const roster = main.endsWith('.js') ? [process.execPath, ...MEMBER_NODE_FLAGS, main, 'serve'] : [main, 'serve'];
     const program = kind === 'etcd' ? ['etcd'] : roster;
     const places = ['--data-dir', dataDir, '--listen-client-urls', client, '--advertise-client-urls', client].concat([
       '--listen-peer-urls',
       `http://127.0.0.1:${peerPort}`,
     ]);
     const names = ['--name', name, '--initial-advertise-peer-urls', this.peerUrl];
-    return [...program, ...places, ...(this.#launch.env === undefined ? names : []), ...this.#launch.flags];
+    return [
+      ...program,
+      ...places,
+      '--bcrypt-cost',
+      '4',
+      ...(this.#launch.env === undefined ? names : []),
+      ...this.#launch.flags,
+    ];
   }
 }

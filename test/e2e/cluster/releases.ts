@@ -36,7 +36,10 @@ export function buildRelease(commit: string): Release {
   execFileSync('tar', ['-xf', archive, '-C', folder]);
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
-  execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY], { cwd: folder, timeout: BUILD_TIMEOUT_MS });
+  execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY], {
+    cwd: folder,
+    timeout: BUILD_TIMEOUT_MS,
+  });
   // Since 0.2.0, worker threads exist only as bundles.
   const bundle = join(folder, 'packaging/bundle.mjs');
   if (existsSync(bundle)) execFileSync(process.execPath, [bundle], { cwd: folder, timeout: BUILD_TIMEOUT_MS });

@@ -2,6 +2,7 @@ import { afterAll, expect, it } from 'vitest';
 import { sleep } from '../../../host/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
 import { rosterMain } from '../../support/roster.ts';
+import { byTier } from '../../support/tier.ts';
 import { atTheEnd } from './chaos.ts';
 import { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';
@@ -12,14 +13,14 @@ import { Workload } from './workload.ts';
  * The members of a cluster go from an earlier release to this one and back, one by one, while clients read, write and
  * watch. Each release also joins a cluster that the other one leads, and receives the whole state from it.
  */
-const RELEASES = [
-  { commit: '799d9692', version: '0.2.0', program: 'npm' },
+const PREVIOUS = { commit: '799d9692', version: '0.2.0', program: 'npm' };
+const OLDER = [
   { commit: '80910da', version: '0.1.0', program: 'npm' },
   { commit: 'c66def1', version: '0.1.0', program: 'npm' },
-  { commit: '799d9692', version: '0.2.0', program: 'executable' },
 ];
+const RELEASES = byTier({ ci: [PREVIOUS], soak: [PREVIOUS, ...OLDER, { ...PREVIOUS, program: 'executable' }] });
 const PROGRESS_MS = 60_000;
-const TIMEOUT_MS = 900_000;
+const TIMEOUT_MS = 300_000;
 const FLAGS = [
   '--snapshot-catchup-entries',
   '500',
@@ -113,6 +114,47 @@ async function signed(cluster: Cluster, token: string): Promise<object> {
   }
 }
 
+for (const { commit } of OLDER) {
+  it.skipIf(!hasRelease(commit))(`this release opens the data of ${commit}`, async () => {
+    const build = buildRelease(commit);
+    builds.push(build);
+    const cluster = await Cluster.start({ kind: 'roster', size: 1, flags: FLAGS, main: build.main });
+    try {
+      const member = cluster.members[0]!;
+      cluster.token = await protect(member);
+      await useAll(cluster, 'old');
+      const everything = async () => {
+        const { token } = await ask(member, 'auth/authenticate', { name: 'root', password: 'secret' });
+        cluster.token = token as string;
+        const read = (path: string, body = {}) => ask(member, path, body, cluster.token);
+        const headers = { authorization: `Basic ${base64('root:secret')}` };
+        const v2 = await fetch(`http://${member.endpoint}/v2/keys/old/old`, { headers });
+        const { ttl: _, ...node } = ((await v2.json()) as { node: { ttl: number } }).node;
+        return {
+          kvs: (await read('kv/range', { key: base64('\0'), range_end: base64('\0') })).kvs,
+          leases: new Set((await read('lease/leases')).leases as object[]),
+          users: (await read('auth/user/list')).users,
+          permissions: (await read('auth/role/get', { role: 'books' })).perm,
+          node,
+        };
+      };
+      const before = await everything();
+      expect(before).toMatchObject({ users: ['reader', 'root'], node: { value: 'old' } });
+      expect(before.kvs).toContainEqual(
+        expect.objectContaining({ key: base64('/books/old'), lease: expect.any(String) }),
+      );
+      await member.kill();
+      member.main = rosterMain;
+      member.start();
+      await member.healthy();
+      expect(await everything()).toEqual(before);
+      await useAll(cluster, 'new');
+    } finally {
+      await cluster.stop();
+    }
+  });
+}
+
 for (const { commit, version, program } of RELEASES) {
   const current = program === 'npm' ? rosterMain : findExecutable();
   it.skipIf(!hasRelease(commit) || current === undefined)(
@@ -126,7 +168,13 @@ for (const { commit, version, program } of RELEASES) {
       let workload: Workload | undefined;
       try {
         cluster.token = await protect(cluster.members[0]!);
-        workload = new Workload(cluster, { seed: 1, writers: 3, sharers: 3, watchers: 2, pauseMsMax: 30 });
+        workload = new Workload(cluster, {
+          seed: 1,
+          writers: 3,
+          sharers: 3,
+          watchers: 2,
+          pauseMsMax: byTier({ ci: 150, soak: 30 }),
+        });
         workload.start();
         await workload.progress(PROGRESS_MS);
 

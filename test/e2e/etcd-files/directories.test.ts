@@ -72,7 +72,7 @@ function contentOf(path: string): Map<string, string> {
 }
 
 describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data directory", () => {
-  it('is taken over after a snapshot was restored', { timeout: 120_000 }, async () => {
+  it('is taken over after a snapshot was restored', async () => {
     const server = await etcd();
     const client = clientOf(server.endpoint);
     const { ID } = await client.leaseGrant(600);
@@ -87,7 +87,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     expect(await stateOf(clientOf(endpoint), endpoint)).toEqual(await stateOf(client, server.endpoint));
   });
 
-  it('brings the keys of its v2 API', { timeout: 120_000 }, async (context) => {
+  it('brings the keys of its v2 API', async (context) => {
     const server = await etcd(['--enable-v2', '--snapshot-count', '20']).catch(() => undefined);
     if (server === undefined) return context.skip('this etcd has no v2 API');
     const write = async (method: string, path: string, form: Record<string, string> = {}) => {
@@ -114,7 +114,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     expect(await read(await roster(server.dataDir, ['--enable-v2']))).toEqual(expected);
   });
 
-  it('is refused without a change while etcd runs, or when it is damaged', { timeout: 120_000 }, async () => {
+  it('is refused without a change while etcd runs, or when it is damaged', async () => {
     const server = await etcd();
     const client = clientOf(server.endpoint);
     for (let n = 0; n < 50; n++) await client.put(`key${n}`, `value ${n}`);

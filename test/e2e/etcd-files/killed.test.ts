@@ -99,7 +99,7 @@ async function write(client: Client, ledger: Ledger, writer: number, killed: Abo
 }
 
 describe.skipIf(binary === undefined)('Roster on the directory of an etcd that was killed', () => {
-  it.each(Array.from({ length: ROUNDS }, (_, round) => round))('round %i', { timeout: 300_000 }, async (round) => {
+  it.each(Array.from({ length: ROUNDS }, (_, round) => round))('round %i', async (round) => {
     const etcd = await startEtcd(binary, ['--snapshot-count', '2000']);
     ends.push(() => etcd.stop());
     await fill(etcd.endpoint);
@@ -118,8 +118,8 @@ describe.skipIf(binary === undefined)('Roster on the directory of an etcd that w
     const killed = new AbortController();
     const writers = Array.from({ length: WRITERS }, (_, i) => write(clientOf(etcd.endpoint), ledger, i, killed.signal));
     writers.push(changeUsers(etcd.endpoint, ledger, killed.signal).catch(() => {}));
-    const wanted = 500 + new Prng(round + 1).int(3000);
-    await expect.poll(() => ledger.acknowledged.length, { timeout: 120_000, interval: 5 }).toBeGreaterThan(wanted);
+    const wanted = 500 + new Prng(round + 1).int(byTier({ ci: 1_000, soak: 3_000 }));
+    await expect.poll(() => ledger.acknowledged.length, { interval: 5 }).toBeGreaterThan(wanted);
     await etcd.kill();
     killed.abort();
     await Promise.all(writers);

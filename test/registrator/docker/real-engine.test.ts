@@ -186,7 +186,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
     await sees({ '/services/busybox/h1:fast:80': `127.0.0.1:${await docker.hostPort('fast', '80/tcp')}` });
   });
 
-  it('misses no container when the connection to the engine breaks ten times', { timeout: 120_000 }, async () => {
+  it('misses no container when the connection to the engine breaks ten times', async () => {
     const expected: Record<string, string> = {};
     for (let i = 0; i < 10; i++) {
       relay.cut();

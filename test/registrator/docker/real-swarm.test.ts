@@ -9,7 +9,7 @@ import { eventually } from '../wait.ts';
 
 const ADDRESS = '10.77.0.1';
 
-it('registers a service of a real swarm, and removes it', { timeout: 240_000 }, async (context) => {
+it('registers a service of a real swarm, and removes it', async (context) => {
   const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox');
   const obstacle = dockerObstacle();
   if (obstacle !== undefined) context.skip(obstacle);

@@ -24,7 +24,9 @@ export function forgetPending(): void {
 export function describePending(): string {
   const sinceByPlace = new Map<string, number>();
   for (const { place, sinceMs } of pending) if (!sinceByPlace.has(place)) sinceByPlace.set(place, sinceMs);
-  const lines = [...sinceByPlace].map(([place, sinceMs]) => `  ${((now() - sinceMs) / 1_000).toFixed(1)} s at ${place}`);
+  const lines = [...sinceByPlace].map(
+    ([place, sinceMs]) => `  ${((now() - sinceMs) / 1_000).toFixed(1)} s at ${place}`,
+  );
   if (lines.length === 0) return 'No test code was waiting.';
   const rest = lines.length > PLACES_MAX ? [`  and at ${lines.length - PLACES_MAX} more places`] : [];
   return ['It was waiting:', ...lines.slice(0, PLACES_MAX), ...rest].join('\n');

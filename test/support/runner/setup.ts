@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { runs, setting } from '../tier.ts';
+import './equal-bytes.ts';
 
 /** fast-check's own default. */
 const RUNS = 100;

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** Tests with real clusters, comparisons with etcd, and the searches of the simulator. */
-const SLOW_FOLDERS = /^test\/(?:e2e|peers|sim)\//;
+/** Tests with real clusters, and comparisons with etcd. */
+const SLOW_FOLDERS = /^test\/(?:e2e|peers)\//;
 
 /** Whether `file` or a test helper that it imports starts other processes. */
 function startsProcesses(file: string, seen = new Set<string>()): boolean {

@@ -12,6 +12,8 @@ LOCAL.addAddress('0.0.0.0');
 LOCAL.addAddress('::', 'ipv6');
 LOCAL.addAddress('::1', 'ipv6');
 
+const NO_NAME_SERVER = ['127.0.0.1:1'];
+
 const isRemote = (host: unknown): host is string =>
   typeof host === 'string' && net.isIP(host) !== 0 && !LOCAL.check(host, net.isIPv6(host) ? 'ipv6' : 'ipv4');
 
@@ -27,7 +29,11 @@ const unreachable = (syscall: string, address: string): Error =>
   });
 
 const notFound = (name: string): Error =>
-  Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), { code: 'ENOTFOUND', syscall: 'getaddrinfo', hostname: name });
+  Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), {
+    code: 'ENOTFOUND',
+    syscall: 'getaddrinfo',
+    hostname: name,
+  });
 
 type Method<This> = (this: This, ...args: unknown[]) => unknown;
 
@@ -71,7 +77,17 @@ function guardLookups(): void {
     lookup: (name: string, options: dns.LookupOptions) =>
       needsNameServer(name) ? Promise.reject(notFound(name)) : promised(name, options),
   });
-  dns.setServers(['127.0.0.1:1']);
+  dns.setServers(NO_NAME_SERVER);
+  for (const module of [dns, dns.promises]) {
+    const Resolver = module.Resolver as typeof dns.Resolver;
+    class LocalResolver extends Resolver {
+      constructor(options?: dns.ResolverOptions) {
+        super(options);
+        this.setServers(NO_NAME_SERVER);
+      }
+    }
+    Object.assign(module, { Resolver: LocalResolver });
+  }
   syncBuiltinESMExports();
 }
 

@@ -1,0 +1,48 @@
+import { spawnSync } from 'node:child_process';
+import { createSocket } from 'node:dgram';
+import { lookup, Resolver } from 'node:dns/promises';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+
+const EXAMPLE = '10.0.0.7';
+const GUARDED = /tests may only reach loopback/;
+
+describe.skipIf(process.env.ROSTER_TEST_NETWORK === 'host')('the network of a test', () => {
+  // If this fails, the tests below do not run, so they cannot send anything either.
+  beforeAll(() => {
+    const addresses = Object.values(networkInterfaces()).flat();
+    expect(addresses.filter((address) => address?.internal !== true)).toEqual([]);
+  });
+
+  it('gives other programs no route to an example address', () => {
+    const script = `require('node:net').connect(80, '${EXAMPLE}').on('error', ({ code }) => console.log(code))`;
+    expect(spawnSync(process.execPath, ['-e', script], { encoding: 'utf8' }).stdout).toBe('ENETUNREACH\n');
+  });
+
+  it.each([
+    ['an IPv4 address', () => connect(80, EXAMPLE)],
+    ['an IPv6 address', () => connect({ port: 80, host: '2001:db8::7' })],
+    [
+      'a name',
+      () => connect({ port: 80, host: 'web', lookup: (_, __, done) => done(null, [{ address: EXAMPLE, family: 4 }]) }),
+    ],
+  ])('refuses TCP to %s before it reaches the kernel', async (_, open) => {
+    await expect(once(open(), 'connect')).rejects.toThrow(GUARDED);
+  });
+
+  it('refuses HTTP and UDP as well', async () => {
+    await expect(fetch(`http://${EXAMPLE}/`)).rejects.toMatchObject({
+      cause: { message: expect.stringMatching(GUARDED) },
+    });
+    const socket = createSocket('udp4');
+    onTestFinished(() => void socket.close());
+    expect(String(await new Promise((resolve) => socket.send('x', 53, EXAMPLE, resolve)))).toMatch(GUARDED);
+  });
+
+  it('asks no name server', async () => {
+    await expect(lookup('web.example.org')).rejects.toMatchObject({ code: 'ENOTFOUND' });
+    expect(new Resolver().getServers()).toEqual(['127.0.0.1:1']);
+  });
+});
