@@ -1,114 +1,133 @@
 /**
- * Completes the compiled package: makes manual pages and shell completions from the help texts of its commands, in
- * `dist/man` and `dist/completion`, and the types for CommonJS. Writes `dist/man/roster.1` last: see prepare.mjs.
+ * `npm run build`: runs each step whose inputs have changed. npm also calls it for `npm pack` and before each `npx roster`,
+ * so it must be quick when there is nothing to do. It compares contents, because copies and checkouts change file times.
  */
-import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import {
-  beyond,
-  Context,
-  completion,
-  completionScript,
-  fullProgram,
-  SHELLS,
-  version3,
-} from '../dist/packaging/commands.js';
-import { copyDeclarations } from './commonjs-types.mjs';
-import { bodyOf, manPage } from './man-page.mjs';
+import { currentCommit } from './commit.mjs';
+import { readInventory } from './inventory.mjs';
+import { formatSbom, SBOM_FILE } from './sbom.mjs';
+import { installTools } from './tools.mjs';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
-const { version, description, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-/** Where shells look for the completions of a program. */
-const COMPLETION_FILES = {
-  bash: (program) => program,
-  zsh: (program) => `_${program}`,
-  fish: (program) => `${program}.fish`,
-};
-const { env, stdin, stdout, stderr } = process;
-const context = new Context({ env, stdin, stdout, stderr, signal: new AbortController().signal });
+process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 
-async function helpOf(...words) {
-  const args = [join(root, 'dist/server/main.js'), ...words, '--help'];
-  return (await promisify(execFile)(process.execPath, args)).stdout;
+const OUTPUT_HASHES = 'dist/.build/outputs.json';
+const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
+const { include, compilerOptions } = readJson('tsconfig.build.json');
+const hasTools = existsSync('node_modules/typescript');
+
+const settings = readdirSync('.').filter((name) => /^(?:package|tsconfig).*\.json$/.test(name));
+const sources = include.flatMap(listFiles);
+const scripts = listFiles('packaging').filter((path) => path.endsWith('.mjs'));
+const consoleSources = listFiles('console');
+const bundledSources = (name) => readInventory(name)?.sources ?? [];
+
+/** In order. A step also runs when the step that it comes `after` does. */
+const STEPS = [
+  { name: 'compile', inputs: () => sources, run: compile },
+  {
+    name: 'bundle',
+    after: 'compile',
+    inputs: () => [...scripts, ...bundledSources('programs'), ...bundledSources('threads')],
+    commit: currentCommit(),
+    run: (tools) => runNode(tools, 'packaging/bundle.mjs'),
+  },
+  {
+    name: 'console',
+    stamp: 'dist/console/.inputs',
+    inputs: () => [...scripts, ...consoleSources, ...bundledSources('console')],
+    run: (tools) => runNode(tools, 'console/build.mjs'),
+  },
+  { name: 'manuals', after: 'bundle', inputs: () => [], run: (tools) => runNode(tools, 'packaging/manuals.mjs') },
+].map((step) => ({ stamp: `dist/.build/${step.name}`, ...step }));
+
+function listFiles(directory) {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((entry) => !entry.isDirectory())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .sort();
 }
 
-/** The lines `  NAME  DESCRIPTION`, whose description may continue on the next lines. */
-function termsOf(help) {
-  return [...help.matchAll(/^ {2}(?:-\w, )?([a-z-][\w-]*)(?: \S+)*?(?: {2,}|\n {6,})(\S.*(?:\n {6,}\S.*)*)/gm)].map(
-    ([, word, text]) => ({ word, text: text.replace(/\s+/g, ' ') }),
-  );
+const hash = (data) => createHash('sha256').update(data).digest('hex');
+const hashFile = (path) => (existsSync(path) ? hash(readFileSync(path)) : 'missing');
+
+/** Each input is read once, before any step runs, so that an edit during the build makes the next build run again. */
+const inputHashes = new Map();
+function hashInputs({ inputs, commit }) {
+  const paths = [...new Set([...settings, ...inputs()])].sort();
+  for (const path of paths) if (!inputHashes.has(path)) inputHashes.set(path, hashFile(path));
+  return hash(JSON.stringify([commit, paths.map((path) => [path, inputHashes.get(path)])]));
 }
 
-/** The commands of a command: those that its usage names, and those that it lists. */
-function subcommandsOf(command, help) {
-  const used = [...help.matchAll(new RegExp(`^(?:usage:| {6}) roster ${command} ([a-z][a-z-]*)`, 'gm'))];
-  const listed = termsOf(/^Commands:\n([\s\S]*?)(?:\n\n|$)/m.exec(help)?.[0] ?? '').filter(
-    ({ word }) => word !== 'help',
-  );
-  return [...used.map(([, word]) => ({ word, text: '' })), ...listed];
+/** What is installed can lag behind the lock file. */
+function hashInstalledVersions() {
+  const manifests = Object.keys(readJson('package-lock.json').packages).map((path) => join(path, 'package.json'));
+  return hash(manifests.map((path) => (existsSync(path) ? readJson(path).version : '')).join());
 }
 
-const help = await helpOf();
-const commands = termsOf(help);
-const helps = await Promise.all(commands.map(async ({ word }) => (word === 'version' ? '' : helpOf(word))));
-const pages = [];
-const places = [{ path: '', words: commands, flags: [{ word: '--help', text: 'print help' }] }];
-for (const [i, { word: command, text: summary }] of commands.entries()) {
-  const subcommands = subcommandsOf(command, helps[i]);
-  const flags = termsOf(helps[i]).filter(({ word }) => word.startsWith('--'));
-  places.push({ path: command, words: subcommands, flags });
-  const parts = [helps[i]];
-  for (const { word } of subcommands) {
-    const own = command === 'registrator' ? await helpOf(command, word) : undefined;
-    if (own !== undefined) parts.push(own);
-    places.push({
-      path: `${command} ${word}`,
-      words: [],
-      flags: own === undefined ? flags : termsOf(own).filter((term) => term.word.startsWith('--')),
-    });
+function isCurrent(step, installed) {
+  const inputs = hashInputs(step);
+  if (!existsSync(step.stamp)) return false;
+  const stamp = readFileSync(step.stamp, 'utf8').split('\n');
+  // Removing the development tools does not invalidate what they built.
+  return stamp[0] === inputs && (!hasTools || stamp[1] === installed);
+}
+
+/** The simulator and the type check keep their own files in `dist`. */
+const listOutputs = () => listFiles('dist').filter((path) => !/^dist[\\/](?:sim[\\/]|\.[^\\/]*$)/.test(path));
+
+function areOutputsDamaged() {
+  if (!existsSync(OUTPUT_HASHES)) return false;
+  return Object.entries(readJson(OUTPUT_HASHES)).some(([path, expected]) => hashFile(path) !== expected);
+}
+
+function runNode(tools, ...args) {
+  const env = { ...process.env, PATH: `${join(tools, 'node_modules/.bin')}${delimiter}${process.env.PATH}` };
+  const { status } = spawnSync(process.execPath, args, { stdio: 'inherit', env });
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+function compile(tools) {
+  // The compiler leaves the output of deleted sources, and the archive would ship their declarations.
+  for (const path of listOutputs()) {
+    const [, name] = /^dist[\\/](.*)\.js\.map$/.exec(path) ?? [];
+    if (name === undefined || existsSync(`${name}.ts`)) continue;
+    for (const suffix of ['.js', '.d.ts', '.d.cts', '.js.map']) rmSync(`dist/${name}${suffix}`, { force: true });
   }
-  if (helps[i] !== '') pages.push({ name: `roster-${command}`, summary, help: parts.join('\n') });
+  // Types were checked when the change landed; their packages are not installed either.
+  const flags = hasTools ? [] : ['--noCheck', '--types', '', '--declaration', 'false', '--incremental', 'false'];
+  runNode(tools, join(tools, 'node_modules/typescript/bin/tsc'), '-p', 'tsconfig.build.json', ...flags);
 }
-const names = ['roster', ...pages.map(({ name }) => name), 'rosterctl'];
-pages.push({ name: 'roster', summary: description, help });
 
-const files = new Map();
-for (const shell of SHELLS) {
-  const nameOf = COMPLETION_FILES[shell];
-  files.set(`completion/${shell}/${nameOf('roster')}`, completionScript(shell, 'roster', places));
-  files.set(`completion/${shell}/${nameOf('rosterctl')}`, await completion(shell, context));
-}
-files.set('man/rosterctl.1', await rosterctlPage());
-for (const page of pages) {
-  const others = names.filter((name) => name !== page.name);
-  files.set(`man/${page.name}.1`, manPage({ ...page, version, others }));
-}
-for (const { types } of Object.values(exports)) if (existsSync(join(root, types))) copyDeclarations(join(root, types));
-for (const folder of ['man', 'completion']) rmSync(join(root, 'dist', folder), { recursive: true, force: true });
-for (const [name, content] of files) {
-  const path = join(root, 'dist', name);
+function write(path, text) {
   mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(path, content);
+  writeFileSync(path, text);
 }
 
-/** One page for all commands: each with its usage, description and flags. */
-async function rosterctlPage() {
-  const program = await fullProgram([...version3, ...beyond], context);
-  const leaves = (command) => (command.commands.length === 0 ? [command] : command.commands.flatMap(leaves));
-  const head = manPage({
-    name: 'rosterctl',
-    summary: program.description(),
-    version,
-    help: `Usage: rosterctl [flags] COMMAND [flags]\n\nGlobal flags:\n${program.helpInformation().split(/^Options:\n/m)[1]}`,
-    others: [],
-  });
-  const sections = program.commands.flatMap(leaves).flatMap((command) => {
-    const [usage, ...rest] = command.helpInformation().split('\n');
-    const title = usage.replace(/^Usage: /, '').replaceAll('-', '\\-');
-    return [`.SS "${title.replaceAll('"', '\\(dq')}"`, ...bodyOf(rest.join('\n'), '.PP\n')];
-  });
-  return `${head}.SH COMMANDS\n${sections.join('\n')}\n.SH SEE ALSO\n\\fBroster\\fR(1)\n`;
+function build() {
+  const installed = hashInstalledVersions();
+  const isDamaged = areOutputsDamaged();
+  const stale = [];
+  for (const step of STEPS)
+    if (!isCurrent(step, installed) || isDamaged || stale.some(({ name }) => name === step.after)) stale.push(step);
+  if (stale.length === 0 && existsSync(OUTPUT_HASHES)) return;
+
+  const tools = hasTools ? process.cwd() : installTools([...sources, ...scripts, ...consoleSources]);
+  // The incremental compiler assumes that its earlier output is still there.
+  if (isDamaged || !hasTools) rmSync(compilerOptions.tsBuildInfoFile, { force: true });
+  // A build that fails or is interrupted must not look current.
+  for (const path of [...stale.map(({ stamp }) => stamp), OUTPUT_HASHES]) rmSync(path, { force: true });
+  for (const step of stale) {
+    step.run(tools);
+    write(step.stamp, `${hashInputs(step)}\n${installed}\n`);
+  }
+  const components = ['programs', 'threads', 'console'].flatMap((name) => readInventory(name).components);
+  write(join('dist', SBOM_FILE), formatSbom(components));
+  write(OUTPUT_HASHES, JSON.stringify(Object.fromEntries(listOutputs().map((path) => [path, hashFile(path)]))));
 }
+
+build();

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { licenses } from './bundling.mjs';
+import { formatLicenses, Inventory } from './inventory.mjs';
 import { bundleFor, GROUPS, OPTIONAL, plainRequire, rolldown } from './programs.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -17,21 +17,31 @@ const EXTERNAL = ['lmdb', 'koffi', 'bcryptjs', 'yaml', ...OPTIONAL];
 /** The source of each file in `dist` by its name without ending. */
 const inputOf = (paths) => Object.fromEntries(paths.map((path) => [path.replace(/\.\w+$/, ''), join(root, path)]));
 
-const bundle = await bundleFor(inputOf(ENTRIES), EXTERNAL, [licenses()]);
+const [programs, threads] = [new Inventory(), new Inventory()];
+
+const bundle = await bundleFor(inputOf(ENTRIES), EXTERNAL, [programs.plugin()]);
 const { output } = await bundle.generate({ chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } });
 
 /** The client for browsers is one file, which pages load as it is. */
-const page = await rolldown({ cwd: root, input: inputOf(['client/browser/index.ts']) });
+const page = await rolldown({ cwd: root, input: inputOf(['client/browser/index.ts']), plugins: [programs.plugin()] });
 output.push(...(await page.generate()).output);
 
 /** For Jest and other tools whose `require` takes no ES modules. Node.js loads the modules above in any case. */
-const commonjs = await bundleFor(inputOf(LIBRARIES), EXTERNAL);
+const commonjs = await bundleFor(inputOf(LIBRARIES), EXTERNAL, [programs.plugin()]);
 const names = { entryFileNames: '[name].cjs', chunkFileNames: 'chunks/[name].cjs' };
 output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, ...names })).output);
 
 /** A thread gets its code as text, so this file contains its packages. */
-const thread = await bundleFor({ 'threads/schemas': join(root, 'server/api/schemas/thread.ts') }, [], [plainRequire()]);
+const thread = await bundleFor(
+  { 'threads/schemas': join(root, 'server/api/schemas/thread.ts') },
+  [],
+  [plainRequire(), threads.plugin()],
+);
 output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs' })).output);
+
+programs.save('programs');
+threads.save('threads');
+output.push({ fileName: 'licenses.txt', source: formatLicenses([...programs.components, ...threads.components]) });
 
 // Writes only what has changed, so that programs keep running while an unchanged checkout is built again.
 const chunks = join(dist, 'chunks');

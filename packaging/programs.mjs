@@ -1,9 +1,9 @@
 /** What the bundles of the programs have in common, for npm (bundle.mjs) and for the executable file. */
-import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { packagesFrom, toolsFolder } from './bundling.mjs';
+import { currentCommit } from './commit.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const tools = toolsFolder();
@@ -44,19 +44,6 @@ export const GROUPS = [
   { name: neededBy(['ctl/run.ts', 'ctl/input.ts', 'ctl/v3/kv.ts'], 'ctl'), debugName: 'ctl', priority: 1 },
 ];
 
-/** The commit of the checkout; '' if the sources came without their history. */
-function commit() {
-  try {
-    const options = { cwd: root, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] };
-    const [folder, id] = execFileSync('git', ['rev-parse', '--show-toplevel', '--short=7', 'HEAD'], options).split(
-      '\n',
-    );
-    return relative(folder, root) === '' ? id : '';
-  } catch {
-    return '';
-  }
-}
-
 /** Opens a bundle for Node.js that knows the commit of the checkout. Warnings are errors. */
 export function bundleFor(input, external, plugins = []) {
   return rolldown({
@@ -64,7 +51,7 @@ export function bundleFor(input, external, plugins = []) {
     input,
     platform: 'node',
     external,
-    transform: { define: { BUILD_COMMIT: JSON.stringify(commit()) } },
+    transform: { define: { BUILD_COMMIT: JSON.stringify(currentCommit()) } },
     plugins: [packagesFrom(tools), ...plugins],
     // `lmdb` builds a function with `eval`.
     checks: { ineffectiveDynamicImport: false, eval: false },

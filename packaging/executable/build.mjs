@@ -1,12 +1,13 @@
 /** Makes the executable file: Node.js with the programs, their native addons, the console and V8's code cache. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { SEPARATOR } from '../bundling.mjs';
+import { formatLicenses, readInventory } from '../inventory.mjs';
+import { formatSbom, SBOM_FILE } from '../sbom.mjs';
 import { bundlePrograms } from './bundle.mjs';
 import { makeCodeCaches } from './code-cache.mjs';
-import { otherLicenses } from './licenses.mjs';
+import { listNativeComponents } from './components.mjs';
 import { nativeAddons, nodeFolder } from './parts.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -22,7 +23,8 @@ const EMULATORS = {
 const STRIP = { arm64: 'aarch64-linux-gnu-strip', x64: 'x86_64-linux-gnu-strip' };
 
 /**
- * Writes `roster`, its other name `rosterctl`, and `licenses.txt` to `folder`. Steps that this machine cannot do are passed to `skipped`.
+ * Writes `roster`, its other name `rosterctl`, `licenses.txt` and the SBOM to `folder`. Steps that this machine cannot do
+ * are passed to `skipped`.
  */
 export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives, skipped }) {
   const isNative = arch === process.arch;
@@ -32,7 +34,8 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   mkdirSync(modules, { recursive: true });
   const bundle = await bundlePrograms();
   for (const [name, text] of bundle.modules) write(join(modules, name), text);
-  for (const [name, file] of nativeAddons(arch)) copy(file, join(modules, name));
+  const addons = nativeAddons(arch);
+  for (const { name, directory, file } of addons) copy(join(directory, file), join(modules, name));
 
   const nodeOf = (processor) => nodeFolder(nodeVersion, processor, nodeArchives);
   const target = join(nodeOf(arch), 'bin/node');
@@ -75,9 +78,17 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   const builder = join(nodeOf(process.arch), 'bin/node');
   execFileSync(builder, ['--build-sea', join(work, 'sea.json')], { stdio: ['ignore', 'ignore', 'inherit'] });
   rmSync(work, { recursive: true });
-  const consoleLicenses = readFileSync(join(root, 'dist/console/licenses.txt'), 'utf8');
-  const licenses = [...bundle.licenses, consoleLicenses, ...otherLicenses(join(nodeOf(arch), 'LICENSE'))];
-  write(join(folder, 'licenses.txt'), licenses.join(SEPARATOR));
+  const components = [
+    ...bundle.components,
+    ...['threads', 'console'].flatMap((name) => readInventory(name).components),
+    ...listNativeComponents({
+      nodeVersion,
+      nodeDirectory: nodeOf(arch),
+      addonDirectories: addons.map(({ directory }) => directory),
+    }),
+  ];
+  write(join(folder, 'licenses.txt'), formatLicenses(components));
+  write(join(folder, SBOM_FILE), formatSbom(components));
   symlinkSync('roster', join(folder, 'rosterctl'));
 }
 

@@ -4,7 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { licenses } from '../bundling.mjs';
+import { Inventory } from '../inventory.mjs';
 import { bundleFor, GROUPS, OPTIONAL, plainRequire } from '../programs.mjs';
 
 const { resolve } = createRequire(import.meta.url);
@@ -17,24 +17,24 @@ const LMDB_LOADER = 'node-gyp-build-optional-packages';
 const KOFFI = `module.exports = require('../addons/koffi.node');`;
 
 /**
- * Returns the text of each module by its name in the executable, where `main.js` is the first one, and the licenses of all
- * packages in them.
+ * Returns the text of each module by its name in the executable, where `main.js` is the first one, and the components
+ * in them.
  */
 export async function bundlePrograms() {
   const texts = new Map([['modules/koffi.js', KOFFI]]);
-  const found = [];
+  const inventory = new Inventory();
   const add = async (input, names = {}, external = [], plugins = []) => {
-    const bundle = await bundleFor(input, external, [...plugins, licenses()]);
+    const bundle = await bundleFor(input, external, [...plugins, inventory.plugin()]);
     const { output } = await bundle.generate({ format: 'cjs', ...names });
-    for (const { fileName, code, source } of output) {
-      if (code === undefined) found.push(source);
-      else texts.set(fileName, code);
-    }
+    for (const { fileName, code } of output) texts.set(fileName, code);
   };
   const names = { chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } };
   await add({ main }, names, [...PACKAGES, ...OPTIONAL, 'koffi', /\.node$/], [insideExecutable(), plainRequire()]);
   for (const name of PACKAGES) await add({ [`modules/${name}`]: resolve(name) });
-  return { modules: new Map([...texts].map(([name, text]) => [name, wrapped(text)])), licenses: found };
+  return {
+    modules: new Map([...texts].map(([name, text]) => [name, wrapped(text)])),
+    components: inventory.components,
+  };
 }
 
 /** Makes the modules load what the executable contains, where they would look for files. */

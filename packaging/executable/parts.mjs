@@ -19,15 +19,15 @@ export function nodeFolder(version, arch, folder) {
   throw new Error(`${found}/bin/node is missing: unpack the archive of nodejs.org for ${arch} in ${folder}`);
 }
 
-/** Returns the paths of the native addons by their names in the executable. */
+/** Returns the native addons: the `name` in the executable, the `directory` of the package, and the `file` in it. */
 export function nativeAddons(arch) {
   const lmdb = lockedPackage(`@lmdb/lmdb-linux-${arch}`);
   const koffi = lockedPackage(`@koromix/koffi-linux-${arch}`);
-  return new Map([
+  return [
     // The variant for every version of Node.js.
-    ['addons/lmdb.node', join(lmdb, 'node.napi.glibc.node')],
-    ['addons/koffi.node', join(koffi, `linux_${arch}/koffi.node`)],
-  ]);
+    { name: 'addons/lmdb.node', directory: lmdb, file: 'node.napi.glibc.node' },
+    { name: 'addons/koffi.node', directory: koffi, file: `linux_${arch}/koffi.node` },
+  ];
 }
 
 /** npm installs such a package only on its own kind of machine. */

@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
+import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -12,6 +13,7 @@ import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { BareRoot } from './bare-root.ts';
 import { statusOf } from './program.ts';
+import { fullName, readLicenseTitles, readSbom, titleOf } from './sbom.ts';
 
 const SOON = { timeout: 60_000 };
 const executable = findExecutable();
@@ -212,5 +214,22 @@ describe.skipIf(executable === undefined)('the archive of the executable', () =>
     const names = text.split(`\n${'-'.repeat(80)}\n\n`).map((entry) => entry.split(' ')[0]);
     const native = ['lmdb', 'liblmdb', 'lz4', 'koffi', 'node-addon-api', 'Node.js'];
     expect(names).toEqual(expect.arrayContaining([...native, 'hono', 'yaml', 'bcryptjs', 'preact']));
+  });
+
+  it("has an SBOM with the npm archive's components, Node.js and the native addons", () => {
+    const top = join(folder, archive!.replace('.tar.gz', ''));
+    const { components } = readSbom(join(top, 'roster.cdx.json'));
+    expect(components.map(titleOf)).toEqual(readLicenseTitles(join(top, 'licenses.txt')));
+    expect(components).toEqual(expect.arrayContaining(readSbom('dist/roster.cdx.json').components));
+
+    const versions = Object.fromEntries(components.map((component) => [fullName(component), component.version]));
+    const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'));
+    const addons = [`@lmdb/lmdb-linux-${process.arch}`, `@koromix/koffi-linux-${process.arch}`];
+    for (const name of [...addons, 'lmdb', 'koffi', 'bcryptjs'])
+      expect(versions[name], name).toBe(packages[`node_modules/${name}`].version);
+    const { major, minor, patch } = createRequire(import.meta.url)('lmdb').version;
+    expect(versions.liblmdb).toBe(`${major}.${minor}.${patch}`);
+    // The URL of its headers, which Node.js has as `process.release.headersUrl`.
+    expect(readFileSync(join(top, 'roster')).includes(`/node-v${versions['Node.js']}-headers.tar.gz`)).toBe(true);
   });
 });

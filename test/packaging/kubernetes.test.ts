@@ -1,5 +1,5 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -13,9 +13,8 @@ import { Places } from './places.ts';
 import { startRosterCommand, statusOf } from './program.ts';
 
 const SOON = { timeout: 60_000 };
-const TSC = fileURLToPath(new URL('../../node_modules/typescript/bin/tsc', import.meta.url));
-/** Types made from the schema of Kubernetes. */
-const TYPES = 'kubernetes-types@1.30.0';
+const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
+const TSC = join(MODULES, 'typescript/bin/tsc');
 
 describe('the Kubernetes manifests', () => {
   const store = readManifests('store.yaml');
@@ -44,7 +43,8 @@ describe('the Kubernetes manifests', () => {
   it('have only fields that Kubernetes knows', () => {
     const project = mkdtempSync(join(tmpdir(), 'roster-manifests-'));
     try {
-      execFileSync('npm', ['install', '--silent', '--no-audit', '--prefer-offline', TYPES], { cwd: project });
+      // For `kubernetes-types`, which is generated from the Kubernetes schema.
+      symlinkSync(MODULES, join(project, 'node_modules'));
       const typed = [...store, ...example].map((object, i) => {
         const group = object.apiVersion === 'v1' ? 'core/v1' : object.apiVersion;
         const type = `import('kubernetes-types/${group}').${object.kind}`;

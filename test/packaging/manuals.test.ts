@@ -14,7 +14,6 @@ describe('what is made from the help texts', () => {
     execFileSync(process.execPath, [join(ROOT, 'dist/server/main.js'), ...args], { encoding: 'utf8' });
   let commands: string[] = [];
   beforeAll(() => {
-    execFileSync(process.execPath, [join(ROOT, 'packaging/build.mjs')]);
     commands = [...roster('help').matchAll(/^ {2}([a-z-]+) {2}/gm)].map(([, name]) => name!);
   });
 

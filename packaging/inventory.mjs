@@ -1,0 +1,82 @@
+/**
+ * Records what the bundler has included. `licenses.txt` and the SBOM are two views of the same components, each of which
+ * has a `type` of CycloneDX, a `name`, a `license` and a `notice`, and usually a `version` and a `purl`.
+ */
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, isAbsolute, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const SEPARATOR = `\n${'-'.repeat(80)}\n\n`;
+const pathOf = (name) => join(root, 'dist/.build', `${name}.json`);
+const packageDirectoryOf = (id) => /^[^\0]*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id.replaceAll('\\', '/'))?.[0];
+
+export class Inventory {
+  #packages = new Set();
+  #sources = new Set();
+  #others;
+
+  /** `others` are components that the bundler does not know as packages. */
+  constructor(others = []) {
+    this.#others = others;
+  }
+
+  /** A bundler plugin that adds the contents of a bundle. */
+  plugin() {
+    const [packages, sources] = [this.#packages, this.#sources];
+    return {
+      name: 'inventory',
+      generateBundle(_, bundle) {
+        const included = Object.values(bundle).flatMap((chunk) => Object.keys(chunk.modules ?? {}));
+        for (const directory of included.map(packageDirectoryOf)) if (directory !== undefined) packages.add(directory);
+        // A module without code in the bundle can still supply an inlined constant.
+        for (const id of this.getModuleIds())
+          if (isAbsolute(id) && packageDirectoryOf(id) === undefined) sources.add(relative(root, id.split('?')[0]));
+      },
+    };
+  }
+
+  get components() {
+    return [...[...this.#packages].sort().map(describePackage), ...this.#others];
+  }
+
+  /** Saves it for {@link readInventory}. */
+  save(name) {
+    mkdirSync(dirname(pathOf(name)), { recursive: true });
+    writeFileSync(pathOf(name), JSON.stringify({ sources: [...this.#sources].sort(), components: this.components }));
+  }
+}
+
+/** The `sources` and `components` of a bundle in `dist`; undefined before its first build. */
+export function readInventory(name) {
+  return existsSync(pathOf(name)) ? JSON.parse(readFileSync(pathOf(name), 'utf8')) : undefined;
+}
+
+/** The component for the npm package in `directory`. */
+export function describePackage(directory) {
+  const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+  const files = readdirSync(directory).filter((file) => /^(?:licen[cs]e|notice)/i.test(file));
+  const notice = readNotice(...files.map((file) => join(directory, file)));
+  return { type: 'library', name, version, purl: npmPurl(name, version), license, notice };
+}
+
+export const npmPurl = (name, version) => `pkg:npm/${name.replace('@', '%40')}@${encodeURIComponent(version)}`;
+
+export const readNotice = (...paths) => paths.map((path) => readFileSync(path, 'utf8').trim()).join('\n\n');
+
+export const referenceOf = ({ purl, name }) => purl ?? name;
+
+/** Each component once, in an order that depends neither on paths nor on the locale. */
+export function distinct(components) {
+  const byReference = new Map(components.map((component) => [referenceOf(component), component]));
+  return [...byReference.keys()].sort().map((reference) => byReference.get(reference));
+}
+
+/** The text of `licenses.txt`. */
+export function formatLicenses(components) {
+  const entries = distinct(components).map(({ name, version, license, notice }) => {
+    const title = `${name}${version === undefined ? '' : ` ${version}`} (${license})`;
+    return `${`${title}\n\n${notice}`.trim()}\n`;
+  });
+  return entries.join(SEPARATOR);
+}

@@ -1,0 +1,30 @@
+/** The software bill of materials in CycloneDX JSON, which shows bundled packages to vulnerability scanners. */
+import { readFileSync } from 'node:fs';
+import { distinct, npmPurl, referenceOf } from './inventory.mjs';
+
+/** Scanners look for the suffix `.cdx.json`. */
+export const SBOM_FILE = 'roster.cdx.json';
+
+/** Has no serial number and no timestamp, so that the same components give the same file. */
+export function formatSbom(components) {
+  const { name, version, license } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
+  const product = toCycloneDx({ type: 'application', name, version, purl: npmPurl(name, version), license });
+  const parts = distinct(components).map(toCycloneDx);
+  const sbom = {
+    bomFormat: 'CycloneDX',
+    specVersion: '1.5',
+    version: 1,
+    metadata: { component: product },
+    components: parts,
+    dependencies: [{ ref: product['bom-ref'], dependsOn: parts.map((part) => part['bom-ref']) }],
+  };
+  return `${JSON.stringify(sbom, null, 2)}\n`;
+}
+
+function toCycloneDx(component) {
+  const { type, name, version, purl, cpe, license } = component;
+  if (typeof license !== 'string') throw new Error(`cannot list ${name} in the SBOM: it declares no SPDX license`);
+  const [, group, shortName] = /^(?:(@[^/]+)\/)?(.*)$/.exec(name);
+  const licenses = [/^[\w.-]+$/.test(license) ? { license: { id: license } } : { expression: license }];
+  return { 'bom-ref': referenceOf(component), type, group, name: shortName, version, purl, cpe, licenses };
+}

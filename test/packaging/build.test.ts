@@ -1,0 +1,112 @@
+/** Tests when `npm run build` runs a step, in a small checkout whose steps only report that they have run. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+
+const ALL = ['compile', 'bundle', 'console', 'manuals'];
+const PROGRAMS = ['compile', 'bundle', 'manuals'];
+
+const step = (name: string, outputs: Record<string, string>) => `
+const fs = process.getBuiltinModule('fs');
+console.log('${name}');
+if (process.env.FAILING_STEP === '${name}') process.exit(3);
+for (const [path, text] of Object.entries(${JSON.stringify(outputs)})) {
+  fs.mkdirSync(process.getBuiltinModule('path').dirname(path), { recursive: true });
+  fs.writeFileSync(path, text);
+}`;
+const inventory = (...sources: string[]) => JSON.stringify({ sources, components: [] });
+const FILES = {
+  'package.json': '{"name": "small", "version": "1.0.0", "license": "MIT"}',
+  'package-lock.json': '{"packages": {"node_modules/typescript": {}}}',
+  'tsconfig.build.json': '{"include": ["core"], "compilerOptions": {"tsBuildInfoFile": "dist/.tsbuildinfo"}}',
+  'core/a.ts': '',
+  'core/shared.ts': '',
+  'console/main.tsx': '',
+  'node_modules/typescript/package.json': '{"version": "1.0.0"}',
+  'node_modules/typescript/bin/tsc': step('compile', { 'dist/core/shared.js': '' }),
+  'packaging/bundle.mjs': step('bundle', {
+    'dist/main.js': 'bundled',
+    'dist/.build/programs.json': inventory(),
+    'dist/.build/threads.json': inventory(),
+  }),
+  'console/build.mjs': step('console', { 'dist/.build/console.json': inventory('core/shared.ts') }),
+  'packaging/manuals.mjs': step('manuals', {}),
+};
+
+let directory = '';
+const at = (path: string) => join(directory, 'checkout', path);
+const remove = (path: string) => rmSync(at(path), { recursive: true, force: true });
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(at(path)), { recursive: true });
+  writeFileSync(at(path), text);
+}
+
+function commit(): void {
+  const settings = ['user.name=Test', 'user.email=test@example.org', 'commit.gpgsign=false'].flatMap((s) => ['-c', s]);
+  execFileSync('git', [...settings, 'commit', '--quiet', '--allow-empty', '--message=test'], { cwd: at('') });
+}
+
+/** Returns the steps that have run. */
+function build(failing?: string): string[] {
+  const env = { ...process.env, FAILING_STEP: failing };
+  const { status, stdout, stderr } = spawnSync(process.execPath, [at('packaging/build.mjs')], {
+    env,
+    encoding: 'utf8',
+  });
+  expect({ status, stderr }).toEqual({ status: failing === undefined ? 0 : 3, stderr: '' });
+  return stdout.split('\n').slice(0, -1);
+}
+
+beforeAll(() => {
+  directory = mkdtempSync(join(tmpdir(), 'roster-build-'));
+  cpSync('packaging', at('packaging'), { recursive: true });
+  for (const [path, text] of Object.entries(FILES)) write(path, text);
+  execFileSync('git', ['init', '--quiet'], { cwd: at(''), stdio: 'ignore' });
+  commit();
+  expect(build()).toEqual(ALL);
+  cpSync(at(''), join(directory, 'built'), { recursive: true });
+});
+beforeEach(() => {
+  remove('');
+  cpSync(join(directory, 'built'), at(''), { recursive: true });
+});
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+it.each<[string, () => void, string[]]>([
+  ['a new file time', () => utimesSync(at('core/a.ts'), 2e9, 2e9), []],
+  ['a new test', () => write('test/a.test.ts', ''), []],
+  ['removing the development tools', () => remove('node_modules'), []],
+  ['an edit', () => write('core/a.ts', 'edited'), PROGRAMS],
+  ['a new source file', () => write('core/b.ts', ''), PROGRAMS],
+  ['deleting a source file', () => remove('core/a.ts'), PROGRAMS],
+  ['an edit in the console', () => write('console/main.tsx', 'edited'), ['console']],
+  ['an edit in a module that the console imports', () => write('core/shared.ts', 'edited'), ALL],
+  ['a commit', commit, ['bundle', 'manuals']],
+  ['a new compiler setting', () => write('tsconfig.json', '{}'), ALL],
+  ['installing another version', () => write('node_modules/typescript/package.json', '{"version": "2.0.0"}'), ALL],
+  ['deleting an output', () => remove('dist/main.js'), ALL],
+  ['overwriting an output', () => write('dist/main.js', 'changed'), ALL],
+])('runs only the affected steps after %s', (_, change, steps) => {
+  change();
+  expect(build()).toEqual(steps);
+  expect(build()).toEqual([]);
+});
+
+it('repeats the steps of a failed build, even after the edit is reverted', () => {
+  write('core/a.ts', 'wrong');
+  expect(build('compile')).toEqual(['compile']);
+  write('core/a.ts', '');
+  expect(build()).toEqual(PROGRAMS);
+});
+
+it('removes the output of a deleted source file', () => {
+  const outputs = ['dist/core/a.js', 'dist/core/a.js.map', 'dist/core/a.d.ts'];
+  for (const path of outputs) write(path, '');
+  remove('core/a.ts');
+  build();
+  expect(outputs.filter((path) => existsSync(at(path)))).toEqual([]);
+  expect(readFileSync(at('dist/main.js'), 'utf8')).toBe('bundled');
+});

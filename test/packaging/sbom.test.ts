@@ -1,0 +1,79 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { fullName, readLicenseTitles, readSbom, titleOf } from './sbom.ts';
+
+interface Locked {
+  version: string;
+  license: string;
+}
+
+const locked: Record<string, Locked> = JSON.parse(readFileSync('package-lock.json', 'utf8')).packages;
+
+function readFiles(directory: string, pattern: RegExp): string {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((name) => pattern.test(name))
+    .map((name) => readFileSync(`${directory}/${name}`, 'utf8'))
+    .join('\n');
+}
+
+/** The paths of the packages in the comments with which the bundler begins each module. */
+function findCommentedPackages(): Set<string> {
+  const { files } = JSON.parse(readFileSync('package.json', 'utf8')) as { files: string[] };
+  const entries = files.filter((file) => /^dist\/.*\.(?:js|\{js,cjs\})$/.test(file));
+  const code = [
+    ...['dist/chunks', 'dist/threads'].map((directory) => readFiles(directory, /\.c?js$/)),
+    ...entries
+      .flatMap((file) => ['js', 'cjs'].map((suffix) => file.replace('{js,cjs}', suffix)))
+      .map((file) => readFileSync(file, 'utf8')),
+  ].join('\n');
+  const comments = code.matchAll(/^\/\/(?:#region)? (?:\S*?\/)??((?:node_modules\/(?:@[^/]+\/)?[^/]+\/)+)\S+$/gm);
+  return new Set(Array.from(comments, ([, path]) => path!.slice(0, -1)));
+}
+
+/** The console is minified, so its packages come from its imports. */
+function findConsoleImports(): Set<string> {
+  const imports = readFiles('console', /\.tsx?$/).matchAll(/^import (?!type )[^;]*?'((?:@[\w-]+\/)?\w[\w-]*)[^']*';/gm);
+  return new Set(Array.from(imports, ([, name]) => `node_modules/${name}`));
+}
+
+function titleAt(path: string): string {
+  const { version, license } = locked[path]!;
+  return `${path.split('node_modules/').at(-1)} ${version} (${license})`;
+}
+
+describe('the SBOM of the npm archive', () => {
+  const sbom = readSbom('dist/roster.cdx.json');
+  const packages = sbom.components.filter(({ type }) => type === 'library');
+
+  it('lists exactly the packages in the programs and threads, as does licenses.txt', () => {
+    const titles = [...findCommentedPackages()].map(titleAt);
+    // Only a thread contains it.
+    expect(titles).toContain(titleAt('node_modules/yaml'));
+    expect(readLicenseTitles('dist/licenses.txt').sort()).toEqual(titles.sort());
+    const all = new Set([...titles, ...readLicenseTitles('dist/console/licenses.txt')]);
+    expect(sbom.components.map(titleOf).sort()).toEqual([...all].sort());
+  });
+
+  it('lists the packages and fonts of the console', () => {
+    const imported = [...findConsoleImports()].map(titleAt);
+    expect(imported).toContain(titleAt('node_modules/preact'));
+    expect(packages.map(titleOf)).toEqual(expect.arrayContaining(imported));
+    const fonts = readdirSync('console/styles/fonts').filter((name) => name.endsWith('.woff2'));
+    expect(sbom.components.filter(({ type }) => type === 'file').map(fullName)).toEqual(fonts);
+  });
+
+  it('has the locked version, the license and the package URL of each package', () => {
+    const known = Object.keys(locked).map(titleAt);
+    expect(packages.map(titleOf).filter((title) => !known.includes(title))).toEqual([]);
+    for (const component of packages)
+      expect(component.purl).toBe(`pkg:npm/${fullName(component).replace(/^@/, '%40')}@${component.version}`);
+  });
+
+  it('describes this version, without a serial number or a timestamp', () => {
+    expect(sbom).toMatchObject({ bomFormat: 'CycloneDX', specVersion: '1.5' });
+    expect(sbom).not.toHaveProperty('serialNumber');
+    expect(sbom.metadata).toEqual({
+      component: expect.objectContaining({ purl: `pkg:npm/rosterd@${locked['']!.version}` }),
+    });
+  });
+});
