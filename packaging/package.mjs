@@ -21,6 +21,8 @@ units, manual pages and completions, and a package for Debian and Ubuntu. All
 are written to release/, with their checksums.
 
   --arch ARCH          x64 or arm64 (default: that of this machine)
+  --fast               compress quickly, for tests: the files are larger, and
+                       the Debian package uses zstd
   --node-version V     version of Node.js inside (default: ${NODE_VERSION})
   --node-archives DIR  folder with the unpacked archives of nodejs.org, such as
                        node-v${NODE_VERSION}-linux-x64; for another processor,
@@ -31,6 +33,7 @@ are written to release/, with their checksums.
 const { values } = parseArgs({
   options: {
     arch: { type: 'string', default: process.arch },
+    fast: { type: 'boolean', default: false },
     'node-version': { type: 'string', default: NODE_VERSION },
     'node-archives': { type: 'string' },
     help: { type: 'boolean', short: 'h' },
@@ -47,7 +50,7 @@ function fail(message) {
 }
 
 async function make() {
-  const { arch } = values;
+  const { arch, fast: isFast } = values;
   const folder = join(release, `linux-${arch}`);
   const skipped = (reason) => process.stderr.write(`note: ${reason}\n`);
   await buildExecutable({
@@ -58,11 +61,11 @@ async function make() {
     skipped,
   });
   const archive = join(release, `roster-${version}-linux-${arch}.tar.gz`);
-  makeArchive(folder, archive);
+  makeArchive(folder, archive, { isFast });
   const made = [join(folder, 'roster'), archive];
   if (hasDpkg()) {
     const file = join(release, `roster_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`);
-    makeDebianPackage({ folder, file, version, arch });
+    makeDebianPackage({ folder, file, version, arch, isFast });
     made.push(file);
   } else skipped('dpkg-deb is not installed, so there is no package for Debian: install dpkg');
   writeChecksums(release);

@@ -16,15 +16,27 @@ const CONTENT = {
   docs: 'docs',
 };
 
-/** `folder` has the executable with its other name and its licenses. `file` ends in `.tar.gz`. */
-export function makeArchive(folder, file) {
+/** `folder` has the executable with its other name, its licenses and its SBOM. `file` ends in `.tar.gz`. */
+export function makeArchive(folder, file, { isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
   try {
     const name = basename(file, '.tar.gz');
     const top = join(work, name);
     cpSync(folder, top, { recursive: true, verbatimSymlinks: true });
     for (const [from, to] of Object.entries(CONTENT)) cpSync(join(root, from), join(top, to), { recursive: true });
-    execFileSync('tar', ['--owner=0', '--group=0', '--numeric-owner', '--sort=name', '-czf', file, '-C', work, name]);
+    const compression = isFast ? '--use-compress-program=gzip -1' : '--gzip';
+    execFileSync('tar', [
+      '--owner=0',
+      '--group=0',
+      '--numeric-owner',
+      '--sort=name',
+      compression,
+      '-cf',
+      file,
+      '-C',
+      work,
+      name,
+    ]);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }

@@ -15,6 +15,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
+import { SBOM_FILE } from '../sbom.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const SCRIPTS = ['postinst', 'prerm', 'postrm'];
@@ -36,8 +37,8 @@ export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 
 export const hasDpkg = () => spawnSync('dpkg-deb', ['--version'], { stdio: 'ignore' }).status === 0;
 
-/** `folder` has the executable with its licenses. DPKG_DEB_COMPRESSOR_TYPE chooses a faster compression. */
-export function makeDebianPackage({ folder, file, version, arch }) {
+/** `folder` has the executable with its licenses and SBOM. Without `isFast`, DPKG_DEB_COMPRESSOR_TYPE applies. */
+export function makeDebianPackage({ folder, file, version, arch, isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
   try {
     const place = (path) => {
@@ -47,6 +48,8 @@ export function makeDebianPackage({ folder, file, version, arch }) {
     cpSync(join(folder, 'roster'), place('usr/bin/roster'));
     symlinkSync('roster', join(work, 'usr/bin/rosterctl'));
     cpSync(join(folder, 'licenses.txt'), place('usr/share/doc/roster/copyright'));
+    // Slim images exclude /usr/share/doc.
+    cpSync(join(folder, SBOM_FILE), place(`usr/share/roster/${SBOM_FILE}`));
     for (const [from, to] of Object.entries(FILES)) cpSync(join(root, from), place(to), { recursive: true });
     for (const path of FOLDERS) mkdirSync(join(work, path), { recursive: true });
     for (const name of namesIn('packaging/systemd', '.service'))
@@ -55,7 +58,10 @@ export function makeDebianPackage({ folder, file, version, arch }) {
       writeFileSync(place(`usr/share/man/man1/${name}.gz`), gzipSync(readFileSync(join(root, 'dist/man', name))));
     setModes(work);
     writeControl(work, { version, arch });
-    execFileSync('dpkg-deb', ['--root-owner-group', '--build', work, file], { stdio: ['ignore', 'ignore', 'inherit'] });
+    const compression = isFast ? ['-Zzstd', '-z1'] : [];
+    execFileSync('dpkg-deb', ['--root-owner-group', ...compression, '--build', work, file], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
