@@ -3,16 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, it } from 'vitest';
+import { cloneCommands } from '../packaging/checkout.ts';
 import { httpCommand } from '../support/docker.ts';
 import { requireNamespaces } from '../support/namespaces.ts';
+import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
+import { byTier, TIER } from '../support/tier.ts';
 import { startIsolatedDocker } from './engine.ts';
 import { followPage, ownPorts, waitFor } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** The pages clone, install and compile the package several times. */
-const TIMEOUT_MS = 1_200_000;
+const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
 
 let prefix = '';
 beforeEach(() => {
@@ -24,32 +26,38 @@ afterEach(() => rmSync(prefix, { recursive: true, force: true }));
 const npm = () => ({
   PATH: `${prefix}/bin:${process.env.PATH}`,
   npm_config_prefix: prefix,
-  npm_config_prefer_offline: 'true',
+  ...NPM_OFFLINE,
 });
 
-it('every command of the install page works', { timeout: TIMEOUT_MS }, () =>
-  followPage('docs/install.md', {
-    env: {
-      ...npm(),
-      // The address on the page leads to this repository.
-      GIT_CONFIG_COUNT: '1',
-      GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
-      GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
-    },
-    isBare: true,
-    timeoutMs: TIMEOUT_MS,
-    steps: {
-      'git clone': { prints: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
-      'npm install --global': { prints: /^roster \d[\s\S]*^rosterctl /m },
-      'mkdir shop': { prints: /^roster \d/m },
-      'mkdir from-git': { prints: /^roster \d/m },
-    },
-  }),
-);
+// The page clones and compiles the package twice. In CI, test/e2e/install.test.ts compiles a clone, and
+// the README's test and test/packaging/install.test.ts install the archive.
+if (TIER === 'soak') {
+  it('every command of the install page works', { timeout: TIMEOUT_MS }, async (context) => {
+    requireDownload(context, 'npm');
+    await followPage('docs/install.md', {
+      env: {
+        ...npm(),
+        // The address on the page leads to this repository.
+        GIT_CONFIG_COUNT: '1',
+        GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
+        GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
+      },
+      isBare: true,
+      timeoutMs: TIMEOUT_MS,
+      steps: {
+        'git clone': { prints: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
+        'npm install --global': { prints: /^roster \d[\s\S]*^rosterctl /m },
+        'mkdir shop': { prints: /^roster \d/m },
+        'mkdir from-git': { prints: /^roster \d/m },
+      },
+    });
+  });
+}
 
 it('every command of the README works in a clone', { timeout: TIMEOUT_MS }, async (context) => {
   requireNamespaces(context, 'net');
   requirePeers(context, 'etcdctl');
+  requireDownload(context, 'npm');
   const engine = await startIsolatedDocker(context);
   const { endpoint, env } = await ownPorts();
   const services = 'rosterctl get --prefix /services/';
@@ -76,13 +84,16 @@ it('every command of the README works in a clone', { timeout: TIMEOUT_MS }, asyn
       },
       steps: {
         'npm ci\nnpm start': {
-          // The install page shows that a clone without `dist` is built.
-          before: `git clone --quiet ${ROOT} clone; cd clone; cp -r ${ROOT}dist .`,
+          // With a current `dist`, nothing is compiled again.
+          before: `${cloneCommands('clone')}; cd clone; cp -r ${ROOT}dist .`,
           forever: { 'npm start': "grep '# web-1' $out" },
           after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
           prints: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
         },
-        'npm pack': { after: 'cd ..; roster version', prints: /^roster \d/m },
+        'npm pack': {
+          after: `cd ..; echo commands: $(ls ${prefix}/bin); ls ${prefix}/share/man/man1; ${prefix}/bin/roster version`,
+          prints: /^commands: roster rosterctl$[\s\S]*^roster-serve\.1$[\s\S]*^roster \d/m,
+        },
         '# a store': {
           before: `mkdir -p services.d /etc/confd/conf.d /etc/confd/templates
 printf '[[service]]\\nname = "db"\\nport = 5432\\n' > services.d/db.toml

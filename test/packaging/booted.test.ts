@@ -1,11 +1,13 @@
-import { execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
-import { packArchive } from './archive.ts';
+import { TIER } from '../support/tier.ts';
+import { installOffline, packArchive } from './archive.ts';
 import { BootedSystemd } from './booted.ts';
+import { copyInstallation } from './checkout.ts';
 import { SYSTEMD, UNITS } from './units.ts';
 
 const SOON = { timeout: 60_000 };
@@ -70,15 +72,17 @@ END
 systemctl daemon-reload
 systemctl start proxy`;
 
-describe.skipIf(BootedSystemd.obstacle() !== undefined)('the units under systemd', () => {
+const isPossible = BootedSystemd.obstacle() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
+
+describe.skipIf(!isPossible)('the units under systemd', () => {
   let folder = '';
   let systemd: BootedSystemd;
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'roster-booted-'));
     const project = join(folder, 'project');
     mkdirSync(project);
-    const archive = await packArchive(folder);
-    execFileSync('npm', ['install', '--silent', '--no-audit', '--prefer-offline', archive], { cwd: project });
+    if (TIER === 'soak') await installOffline(project, await packArchive(folder));
+    else await copyInstallation(project);
     cpSync(SYSTEMD, join(folder, 'units'), { recursive: true });
     const main = '/opt/program/project/node_modules/rosterd/dist/server/main.js';
     writeFileSync(join(folder, 'roster'), `#!/bin/sh\nexec ${process.execPath} ${main} "$@"\n`);

@@ -1,4 +1,5 @@
-import { cp, mkdir } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -6,7 +7,24 @@ const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Copies the compiled package to `folder`, where commands of the documentation may write. */
 export async function copyCheckout(folder: string): Promise<void> {
-  await mkdir(folder);
+  await mkdir(folder, { recursive: true });
   for (const name of ['package.json', 'README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'packaging', 'dist'])
     await cp(join(PACKAGE, name), join(folder, name), { recursive: true });
+}
+
+/** Puts what the programs need at run time where `npm install` would, in a fraction of the time of packing and installing. */
+export async function copyInstallation(project: string): Promise<void> {
+  const copy = (path: string, to: string) => cp(join(PACKAGE, path), join(to, path), { recursive: true });
+  for (const path of ['package.json', 'dist/server/main.js', 'dist/chunks', 'dist/threads', 'dist/console'])
+    await copy(path, join(project, 'node_modules/rosterd'));
+  const { packages } = JSON.parse(await readFile(join(PACKAGE, 'package-lock.json'), 'utf8'));
+  for (const [path, { dev }] of Object.entries<{ dev?: boolean }>(packages))
+    if (path !== '' && !dev && existsSync(join(PACKAGE, path))) await copy(path, project);
+}
+
+/** Shell commands that clone this repository to `directory`, with its uncommitted changes and without `dist`. */
+export function cloneCommands(directory: string): string {
+  return `git clone --quiet --shared --no-checkout '${PACKAGE}' '${directory}'
+git -C '${PACKAGE}' ls-files -z --cached --others --exclude-standard |
+  tar -C '${PACKAGE}' --null --files-from - --ignore-failed-read -cf - | tar -C '${directory}' -xf -`;
 }

@@ -1,19 +1,16 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findExecutable, release } from '../support/executable.ts';
-import { findPeer } from '../support/peers.ts';
+import { findDownload } from '../support/offline.ts';
 import { BootedSystemd } from './booted.ts';
 
 const SOON = { timeout: 60_000 };
-const LIMIT_MS = 600_000;
-/** What the package depends on. */
-const PACKAGES = ['systemd', 'libatomic1', 'libstdc++6'];
 
 const isPossible = findExecutable() !== undefined && BootedSystemd.obstacle() === undefined;
-const debootstrap = isPossible ? findPeer('debootstrap') : undefined;
+const root = isPossible ? findDownload('debianRoot') : undefined;
 
 /** A copy of the package with a higher version. */
 function makeNewer(file: string, newer: string): void {
@@ -21,19 +18,16 @@ function makeNewer(file: string, newer: string): void {
   execFileSync('dpkg-deb', ['--raw-extract', file, content]);
   const control = join(content, 'DEBIAN/control');
   writeFileSync(control, readFileSync(control, 'utf8').replace(/^Version: .*$/m, 'Version: 99.0'));
-  execFileSync('dpkg-deb', ['-Zgzip', '-z1', '--build', content, newer], { stdio: 'ignore' });
+  execFileSync('dpkg-deb', ['-Znone', '--build', content, newer], { stdio: 'ignore' });
   rmSync(content, { recursive: true });
 }
 
-describe.skipIf(debootstrap === undefined)('the package on a fresh Debian', () => {
+describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
   let folder = '';
   let systemd: BootedSystemd;
   const run = (script: string) => systemd.run(script);
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'roster-debian-'));
-    const root = process.env.ROSTER_DEBIAN_ROOT ?? join(folder, 'root');
-    const flags = ['--variant=minbase', `--include=${PACKAGES.join(',')}`];
-    if (!existsSync(root)) execFileSync(debootstrap!, [...flags, 'bookworm', root], { stdio: 'ignore' });
     const files = join(folder, 'files');
     const found = readdirSync(dirname(release)).find((name) =>
       name.endsWith(process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb'),
@@ -42,7 +36,7 @@ describe.skipIf(debootstrap === undefined)('the package on a fresh Debian', () =
     makeNewer(join(files, 'roster.deb'), join(files, 'newer.deb'));
     for (const path of [folder, files]) chmodSync(path, 0o755);
     systemd = await BootedSystemd.boot(files, root);
-  }, LIMIT_MS);
+  });
   afterAll(async () => {
     await systemd?.stop();
     rmSync(folder, { recursive: true, force: true });
@@ -62,6 +56,12 @@ describe.skipIf(debootstrap === undefined)('the package on a fresh Debian', () =
     );
     await run('systemctl enable --now roster');
     expect(await run('rosterctl put /a apple')).toBe('OK\n');
+  });
+
+  it('installs the SBOM of the executable', async () => {
+    expect(await run('cat /usr/share/roster/roster.cdx.json')).toBe(
+      readFileSync(join(release, 'roster.cdx.json'), 'utf8'),
+    );
   });
 
   it('goes on with the new program after an upgrade, with all settings and data', async () => {

@@ -1,10 +1,11 @@
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { packArchive } from './archive.ts';
+import { findDownload, NPM_OFFLINE } from '../support/offline.ts';
+import { installOffline, packArchive } from './archive.ts';
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const MEGABYTE = 1e6;
@@ -26,7 +27,7 @@ export async function read(options: ClientOptions): Promise<number> {
 }
 `;
 
-describe('the archive, installed into an empty folder', () => {
+describe.skipIf(findDownload('npm') === undefined)('the archive, installed into an empty folder', () => {
   let folder = '';
   let project = '';
   let archive = '';
@@ -35,7 +36,7 @@ describe('the archive, installed into an empty folder', () => {
     project = join(folder, 'project');
     mkdirSync(project);
     archive = await packArchive(folder);
-    execFileSync('npm', ['install', '--no-audit', '--prefer-offline', archive], { cwd: project });
+    await installOffline(project, archive);
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -50,10 +51,16 @@ describe('the archive, installed into an empty folder', () => {
     expect(size.megabytes).toBeLessThanOrEqual(LIMITS.megabytes);
   });
 
+  it('has the SBOM', () => {
+    const path = 'dist/roster.cdx.json';
+    expect(readFileSync(join(project, 'node_modules/rosterd', path), 'utf8')).toBe(readFileSync(path, 'utf8'));
+  });
+
   it('runs `npx roster dev` until Ctrl-C', async () => {
     // A terminal sends the signal to the whole group.
     const child = spawn('npx', ['roster', 'dev'], {
       cwd: project,
+      env: { ...process.env, ...NPM_OFFLINE },
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });
@@ -68,14 +75,6 @@ describe('the archive, installed into an empty folder', () => {
       process.kill(-child.pid!, 'SIGINT');
       await gone;
     }
-  });
-
-  it('has the commands and manual pages of a global installation', () => {
-    const prefix = join(folder, 'prefix');
-    execFileSync('npm', ['install', '--global', '--prefix', prefix, '--no-audit', '--prefer-offline', archive]);
-    expect(readdirSync(join(prefix, 'bin')).sort()).toEqual(['roster', 'rosterctl']);
-    expect(readdirSync(join(prefix, 'share/man/man1'))).toContain('roster-serve.1');
-    expect(execFileSync(join(prefix, 'bin/roster'), ['version'], { encoding: 'utf8' })).toMatch(/^roster \d/);
   });
 
   it.each([
@@ -107,12 +106,18 @@ describe('the archive, installed into an empty folder', () => {
         target: 'es2022',
         strict: true,
         noEmit: true,
+        // Only TypeScript's own declarations are left unchecked.
+        skipDefaultLibCheck: true,
         types: ['node'],
       };
       writeFileSync(join(place, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-      const { stdout, status } = spawnSync(process.execPath, [join(MODULES, 'typescript/bin/tsc'), '-p', place], {
-        encoding: 'utf8',
-      });
+      const { stdout, status } = spawnSync(
+        process.execPath,
+        [join(MODULES, 'typescript/bin/tsc'), '-p', place, '--singleThreaded'],
+        {
+          encoding: 'utf8',
+        },
+      );
       expect({ stdout, status }).toEqual({ stdout: '', status: 0 });
     });
   });

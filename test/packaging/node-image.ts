@@ -10,17 +10,17 @@ const run = promisify(execFile);
 const APPLETS = ['sh', 'env', 'mkdir', 'chown', 'ls', 'cat', 'rm', 'sed', 'uname', 'dirname', 'basename'];
 const BYTES_MAX = 1 << 30;
 
-/** Gives the engine an image named `name`, which has Node.js, npm, and all packages that the archive needs. */
+/** Gives the engine an image named `name`, which has Node.js, npm, and a copy of the npm cache `cache`. */
 export async function importNodeImage(
   docker: RunningDocker,
   name: string,
-  archive: string,
+  cache: string,
   busybox: string,
 ): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-image-'));
   try {
     const root = join(folder, 'root');
-    await makeRoot(root, archive, busybox);
+    await makeRoot(root, cache, busybox);
     const [repository, tag] = name.split(':') as [string, string];
     const { stdout } = await run('tar', ['-C', root, '-c', '.'], { encoding: 'buffer', maxBuffer: BYTES_MAX });
     await docker.api('POST', `/images/create?fromSrc=-&repo=${repository}&tag=${tag}`, stdout);
@@ -30,7 +30,7 @@ export async function importNodeImage(
 }
 
 /** Node.js with its libraries, npm with all packages that the archive needs in its cache, and a shell. */
-async function makeRoot(root: string, archive: string, busybox: string): Promise<void> {
+async function makeRoot(root: string, cache: string, busybox: string): Promise<void> {
   for (const path of ['bin', 'usr/bin', 'usr/local/bin', 'usr/local/lib/node_modules', 'etc', 'root', 'tmp', 'var/lib'])
     await mkdir(join(root, path), { recursive: true });
   await cp(busybox, join(root, 'bin/busybox'));
@@ -51,9 +51,6 @@ async function makeRoot(root: string, archive: string, busybox: string): Promise
   await symlink('../lib/node_modules/npm/bin/npm-cli.js', join(root, 'usr/local/bin/npm'));
 
   const { stdout: registry } = await run('npm', ['config', 'get', 'registry']);
-  const cache = join(root, 'root/cache');
-  const project = join(root, '../project');
-  await mkdir(project);
-  await run('npm', ['install', '--ignore-scripts', '--no-audit', '--cache', cache, archive], { cwd: project });
+  await cp(cache, join(root, 'root/cache'), { recursive: true });
   await writeFile(join(root, 'root/.npmrc'), `cache=/root/cache\noffline=true\nregistry=${registry}`);
 }

@@ -1,0 +1,1 @@
+export const DOWNLOADS: Readonly<Record<'npm' | 'imageCache' | 'debianRoot', string>>;

@@ -1,0 +1,23 @@
+/** Where downloads.mjs puts what the tests need. A name changes with the content, so checkouts can share the cache. */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+
+const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'roster-tests');
+const digest = (value) => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 12);
+const lock = JSON.parse(readFileSync(new URL('../../package-lock.json', import.meta.url), 'utf8'));
+const { dependencies, optionalDependencies } = lock.packages[''];
+
+/** A project that needs the same packages as the npm archive. */
+export const ARCHIVE_PROJECT = { dependencies, optionalDependencies };
+/** `packages` are those that Roster's Debian package depends on. */
+export const DEBIAN = { suite: 'bookworm', packages: ['systemd', 'libatomic1', 'libstdc++6'] };
+
+export const DOWNLOADS = {
+  /** An empty file, which says that npm's own cache has the locked packages and the archive's dependencies. */
+  npm: join(CACHE, `npm-${digest(lock)}`),
+  /** An npm cache with only the archive's dependencies, small enough for a container image. */
+  imageCache: join(CACHE, `image-cache-${digest(ARCHIVE_PROJECT)}`),
+  debianRoot: resolve(process.env.ROSTER_DEBIAN_ROOT || join(CACHE, `debian-${digest(DEBIAN)}`)),
+};
