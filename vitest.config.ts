@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
+import { LongFirstSequencer } from './test/support/runner/sequencer.ts';
 import { slowTests } from './test/support/runner/slow-tests.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, setting, tierOr } from './test/support/tier.ts';
@@ -38,13 +39,14 @@ export default defineConfig({
           name: 'slow',
           include: slow,
           pool: slowPool,
-          // These tests wait for processes and timers half of the time.
-          maxWorkers: Math.min(2 * cores, 8),
+          // These tests wait for processes and timers more than half of the time.
+          maxWorkers: Math.min(2 * cores + 1, 8),
           sequence: { groupOrder: 1 },
           ...timeouts(120_000),
         },
       },
     ],
+    sequence: { sequencer: LongFirstSequencer },
     runner: './test/support/runner/runner.ts',
     setupFiles: ['./test/support/runner/setup.ts'],
     // Files share a process, because loading the modules again takes longer than most tests.

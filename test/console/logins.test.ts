@@ -7,6 +7,7 @@ import { Logins } from '../../server/console/logins.ts';
 import { TestMember } from '../auth/member.ts';
 import { open } from '../kv/http-requests.ts';
 import { Rig } from '../rpc/rig.ts';
+import { TIER } from '../support/tier.ts';
 import { Browser } from './browser.ts';
 
 /** What a login has opened ends with it, in every tab and through every API of the console. */
@@ -74,7 +75,8 @@ const ITSELF = { user: '', auth_revision: 0, internal: true };
 const ENDS: Record<string, (browser: Browser, name: string) => Promise<unknown>> = {
   'its user logs out': (browser) => browser.post('/logout', {}),
   'another user logs in': (browser) => browser.login('root', 'pass'),
-  'nobody uses it': async () => {},
+  // Waits for the TTL.
+  ...(TIER === 'quick' ? {} : { 'nobody uses it': async () => {} }),
   'its user gets another password': async (_, name) => {
     const admin = new Browser(member.url);
     await admin.open();

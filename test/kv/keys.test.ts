@@ -1,6 +1,9 @@
+import { once } from 'node:events';
+import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type * as m from '../../core/wire/messages.ts';
 import { pathOf } from '../../server/api/kv/target.ts';
+import { DISCARDED_BYTES_MAX } from '../../server/api/http/request-body.ts';
 import { TestMember } from '../auth/member.ts';
 import { type Asked, send } from './http-requests.ts';
 
@@ -93,11 +96,12 @@ describe('/kv/KEY', () => {
     const whole = await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX));
     expect({ status: whole.status, code: whole.json.code }).toEqual({ status: 413, code: 'RequestTooLarge' });
     expect((await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX - 200))).status).toBe(200);
-    // Without a Content-Length, the server reads no further than the limit.
-    const endless = new ReadableStream<Uint8Array>({ pull: (c) => c.enqueue(new Uint8Array(5000)) });
-    const init = { method: 'PUT', body: endless, duplex: 'half' } as RequestInit;
-    const answer = await fetch(`${member.url}/kv/endless`, init).catch((error: Error) => error);
-    if (answer instanceof Response) expect(answer.status).toBe(413);
+    // Without a Content-Length, the server answers at a limit and does not wait for the end.
+    const unfinished = request(`${member.url}/kv/endless`, { method: 'PUT' }).on('error', () => {});
+    unfinished.write(Buffer.alloc(VALUE_BYTES_MAX + DISCARDED_BYTES_MAX + 1));
+    const [answer] = await once(unfinished, 'response');
+    unfinished.destroy();
+    expect(answer.statusCode).toBe(413);
     expect((await range('endless')).kvs).toEqual([]);
   });
 });

@@ -93,18 +93,21 @@ describe('GET ?prefix', () => {
   it('stops reading a large list while the client does not read, and continues afterwards', async () => {
     const keys = Array.from({ length: 2000 }, (_, i) => `large/${i}`);
     await putAll(keys, 'x'.repeat(10_000));
+    const count = (name: string) => readMetric(member.endpoint, name, 'grpc_method="RangeStream"');
+    const completed = await count('grpc_server_handled_total');
     const reader = new Lines(member.url, '/kv/large/?prefix', { Accept: 'application/x-ndjson' });
     const response = await reader.response;
     response.pause();
     // Other requests are served meanwhile.
     expect((await get('/kv/large/1?prefix&count')).count).toBe(1111);
-    const reads = () => readMetric(member.endpoint, 'etcd_mvcc_range_total');
-    const samples: number[] = [];
-    await expect.poll(async () => samples.unshift(await reads()) > 3 && samples[0] === samples[3]).toBe(true);
+    const sent: number[] = [];
+    const hasStalled = async () => sent.unshift(await count('grpc_server_msg_sent_total')) > 3 && sent[0] === sent[3];
+    await expect.poll(hasStalled).toBe(true);
+    // The server has not read the rest from the store yet, so no buffer holds it.
+    expect(await count('grpc_server_handled_total')).toBe(completed);
     response.resume();
     await expect.poll(() => reader.over).toBe(true);
-    // The server reads the rest from the store only now, so no buffer has held it.
-    expect(await reads()).toBeGreaterThan(samples[0]!);
+    expect(await count('grpc_server_handled_total')).toBe(completed + 1);
     const kvs = reader.messages.slice(0, -1).map(({ key }) => key);
     expect(kvs).toEqual([...keys].sort());
   });

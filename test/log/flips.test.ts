@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../core/util/prng.ts';
-import { TIER, runs } from '../support/tier.ts';
+import { runs, TIER } from '../support/tier.ts';
 import { BigLog, type Outcome, SEGMENT_BYTES } from './big-log.ts';
 
 const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';

@@ -9,7 +9,7 @@ import { openWal } from '../../core/log/open.ts';
 import type { Wal } from '../../core/log/wal.ts';
 import { Prng } from '../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk } from '../support/memory-disk.ts';
-import { TIER, setting } from '../support/tier.ts';
+import { setting, TIER } from '../support/tier.ts';
 import { crashStates, DRAWS, type Stale } from './crash-states.ts';
 import { Driver } from './model.ts';
 import { append, close, entry, NONE, recovered } from './rig.ts';

@@ -22,7 +22,6 @@ const packages = {
   dig: 'bind9-dnsutils',
   ip: 'iproute2',
   curl: 'curl',
-  debootstrap: 'debootstrap',
   'systemd-analyze': 'systemd',
   'systemd-sysusers': 'systemd',
   'systemd-tmpfiles': 'systemd',

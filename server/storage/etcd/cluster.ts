@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import { rowsOf } from '../snapshot/from-etcd.ts';
 import type { SnapshotFile } from '../snapshot/file.ts';
+import { rowsOf } from '../snapshot/from-etcd.ts';
 import { EtcdMembers } from './conf.ts';
 import type { EntryId } from './log.ts';
 import { EntryType, type WalEntry } from './messages.ts';

@@ -1,6 +1,6 @@
 import { afterAll, expect, it } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
-import { TIER, byTier, setting } from '../../support/tier.ts';
+import { byTier, setting, TIER } from '../../support/tier.ts';
 import { type ChaosOptions, type ChaosReport, runChaos } from './chaos.ts';
 import type { ClusterKind } from './processes.ts';
 

@@ -114,7 +114,8 @@ async function signed(cluster: Cluster, token: string): Promise<object> {
   }
 }
 
-for (const { commit } of OLDER) {
+// Data format 1 is that of the first release.
+for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
   it.skipIf(!hasRelease(commit))(`this release opens the data of ${commit}`, async () => {
     const build = buildRelease(commit);
     builds.push(build);

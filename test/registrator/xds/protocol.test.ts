@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { GrpcStatus } from '../../../core/errors.ts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Cluster, Listener } from '../../../registrator/xds/messages.ts';
-import { NAMES_MAX } from '../../../registrator/xds/client-stream.ts';
-import { typeUrl } from '../../../registrator/xds/resources.ts';
+import { GrpcStatus } from '../../../core/errors.ts';
 import { silentLogger } from '../../../host/log.ts';
+import { NAMES_MAX } from '../../../registrator/xds/client-stream.ts';
+import { Cluster, Listener } from '../../../registrator/xds/messages.ts';
+import { typeUrl } from '../../../registrator/xds/resources.ts';
 import { serveXds, type XdsServer } from '../../../registrator/xds/server.ts';
 import { Usage } from '../../../registrator/xds/usage.ts';
 import { changingCatalog, json } from '../dns/names.ts';

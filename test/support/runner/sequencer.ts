@@ -1,0 +1,22 @@
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+
+/** Files that take a minute or more in CI, or a large part of `npm test`. */
+const LONG =
+  /\/(?:upgrade|install|chaos|sim|canaries|three-members-of-roster|grpc-proxy\/client|client\/(?:roster|etcd|broken-lines)|mistakes|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|logins|template-limits)\.test\.ts$/;
+/** Other files between two long ones, so that these do not all compete for the CPU at once. */
+const GAP = 4;
+
+/** Starts the long files early, so that a run does not end with one busy worker. In a fresh clone, Vitest knows only file sizes. */
+export class LongFirstSequencer extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(files);
+    return [...new Set(sorted.map(({ project }) => project))].flatMap((project) => {
+      const own = sorted.filter((file) => file.project === project);
+      const others = own.filter(({ moduleId }) => !LONG.test(moduleId));
+      const spread = own
+        .filter(({ moduleId }) => LONG.test(moduleId))
+        .flatMap((file) => [file, ...others.splice(0, GAP)]);
+      return [...spread, ...others];
+    });
+  }
+}
