@@ -9,7 +9,7 @@ import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { byTier, TIER } from '../support/tier.ts';
+import { byTier } from '../support/tier.ts';
 import { startIsolatedDocker } from './engine.ts';
 import { followPage, ownPorts, waitFor } from './pages.ts';
 
@@ -29,30 +29,27 @@ const npm = () => ({
   ...NPM_OFFLINE,
 });
 
-// The page clones and compiles the package twice. In CI, test/e2e/install.test.ts compiles a clone, and
-// the README's test and test/packaging/install.test.ts install the archive.
-if (TIER === 'soak') {
-  it('every command of the install page works', { timeout: TIMEOUT_MS }, async (context) => {
-    requireDownload(context, 'npm');
-    await followPage('docs/install.md', {
-      env: {
-        ...npm(),
-        // The address on the page leads to this repository.
-        GIT_CONFIG_COUNT: '1',
-        GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
-        GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
-      },
-      isBare: true,
-      timeoutMs: TIMEOUT_MS,
-      steps: {
-        'git clone': { prints: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
-        'npm install --global': { prints: /^roster \d[\s\S]*^rosterctl /m },
-        'mkdir shop': { prints: /^roster \d/m },
-        'mkdir from-git': { prints: /^roster \d/m },
-      },
-    });
+// The page clones and compiles the package twice.
+it('every command of the install page works', { timeout: 3 * TIMEOUT_MS }, async (context) => {
+  requireDownload(context, 'npm');
+  await followPage('docs/install.md', {
+    env: {
+      ...npm(),
+      // The address on the page leads to this repository.
+      GIT_CONFIG_COUNT: '1',
+      GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
+      GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
+    },
+    isBare: true,
+    timeoutMs: 3 * TIMEOUT_MS,
+    steps: {
+      'git clone': { prints: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
+      'npm install --global': { prints: /^roster \d[\s\S]*^rosterctl /m },
+      'mkdir shop': { prints: /^roster \d/m },
+      'mkdir from-git': { prints: /^roster \d/m },
+    },
   });
-}
+});
 
 it('every command of the README works in a clone', { timeout: TIMEOUT_MS }, async (context) => {
   requireNamespaces(context, 'net');

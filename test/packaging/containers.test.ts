@@ -9,7 +9,6 @@ import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '..
 import { findExecutable, release } from '../support/executable.ts';
 import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
 import { findPeer } from '../support/peers.ts';
-import { byTier, TIER } from '../support/tier.ts';
 import { copyCheckout } from './checkout.ts';
 import { containerName, inspect, NETWORK, startServices, volumePath } from './compose.ts';
 import { importBaseImage } from './image.ts';
@@ -22,7 +21,7 @@ const executable = findExecutable();
 const isPossible = [dockerd, docker, busybox, executable].every((found) => found !== undefined);
 const MEGABYTE = 1e6;
 const SOON = { timeout: 120_000 };
-const LIMIT_MS = byTier({ ci: 180_000, soak: 600_000 });
+const LIMIT_MS = 300_000;
 
 describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { timeout: LIMIT_MS }, () => {
   let engine: RunningDocker;
@@ -60,34 +59,32 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     await engine.api('DELETE', '/containers/roster?force=1');
   });
 
-  if (TIER === 'soak') {
-    it("is also built from npm's archive, as in 0.1.0", async (context) => {
-      await importNodeImage(engine, 'node:26-slim', requireDownload(context, 'imageCache'), busybox!);
-      await copyCheckout(join(folder, 'checkout'));
-      const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';
-      const use = 'docker run --rm --entrypoint rosterctl roster-npm version';
-      const env = {
-        ...NPM_OFFLINE,
-        DOCKER_HOST: engine.host,
-        DOCKER_BUILDKIT: '0',
-        HOME: folder,
-        npm_config_ignore_scripts: 'true',
-      };
-      const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
-      const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
-      expect(printed).toContain('rosterctl version: ');
-    });
+  it("is also built from npm's archive, as in 0.1.0", async (context) => {
+    await importNodeImage(engine, 'node:26-slim', requireDownload(context, 'imageCache'), busybox!);
+    await copyCheckout(join(folder, 'checkout'));
+    const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';
+    const use = 'docker run --rm --entrypoint rosterctl roster-npm version';
+    const env = {
+      ...NPM_OFFLINE,
+      DOCKER_HOST: engine.host,
+      DOCKER_BUILDKIT: '0',
+      HOME: folder,
+      npm_config_ignore_scripts: 'true',
+    };
+    const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
+    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
+    expect(printed).toContain('rosterctl version: ');
+  });
 
-    it('has a variant with a shell', async () => {
-      const build =
-        'docker build --quiet --target shell --tag roster-shell --file packaging/docker/executable.Dockerfile release/linux-x64';
-      const use = "docker run --rm --read-only --entrypoint sh roster-shell -c 'rosterctl version'";
-      const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: folder };
-      const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
-      const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
-      expect(printed).toContain('rosterctl version: ');
-    });
-  }
+  it('has a variant with a shell', async () => {
+    const build =
+      'docker build --quiet --target shell --tag roster-shell --file packaging/docker/executable.Dockerfile release/linux-x64';
+    const use = "docker run --rm --read-only --entrypoint sh roster-shell -c 'rosterctl version'";
+    const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: folder };
+    const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
+    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
+    expect(printed).toContain('rosterctl version: ');
+  });
 
   it('runs the services of compose.yaml, with a read-only root and without privileges', async () => {
     const names = await startServices(engine);
