@@ -315,7 +315,7 @@ describe('isLinearizable()', () => {
       }),
       { numRuns: runs(2000), seed: 7 },
     );
-    expect(Math.min(seen.yes, seen.no)).toBeGreaterThan(200);
+    expect(Math.min(seen.yes, seen.no)).toBeGreaterThan(runs(200));
   });
 });
 

@@ -4,7 +4,7 @@ import type { WatchStream } from '../../core/watch/watch-stream.ts';
 import { encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { del, type Harness, put } from '../apply/harness.ts';
-import { runs } from '../support/tier.ts';
+import { byTier, runs } from '../support/tier.ts';
 import { briefEvent, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 /**
@@ -367,6 +367,7 @@ it('every watch receives its part of the history once, in order and completely',
     { numRuns: runs(300), seed: 7 },
   );
   // The random steps must have caused all of these events often enough.
-  for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(runs(100));
-  expect(together).toBeGreaterThan(runs(20));
+  const countMin = byTier({ quick: 0, ci: 100, soak: 1_000 });
+  for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(countMin);
+  expect(together).toBeGreaterThan(countMin / 5);
 });
