@@ -10,8 +10,8 @@ import { isMainThread, parentPort, Worker, workerData } from 'node:worker_thread
 import { rpcs } from '../core/rpc/table.ts';
 import { decode, encode } from '../core/wire/binary.ts';
 import { PutRequest, PutResponse } from '../core/wire/messages.ts';
-import { unary } from '../grpc/call/service.ts';
-import { grpcHandler } from '../grpc/server/server.ts';
+import { unary } from '../lib/grpc/call/service.ts';
+import { grpcHandler } from '../lib/grpc/server/server.ts';
 import { createListener } from '../server/transport/listen/http2-listener.ts';
 
 const REQUEST_BYTES_MAX = 2 * 1024 * 1024;

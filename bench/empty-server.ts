@@ -3,7 +3,7 @@
  * generator. Runs as a separate process: prints its port, and exits when its input ends.
  */
 import { createServer, type Socket } from 'node:net';
-import { FrameReader } from '../grpc/http2/frame-reader.ts';
+import { FrameReader } from '../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
   Flag,
@@ -13,8 +13,8 @@ import {
   putUint32,
   Setting,
   settingsPayload,
-} from '../grpc/http2/frames.ts';
-import { encodeHeaderBlock } from '../grpc/http2/hpack.ts';
+} from '../lib/grpc/http2/frames.ts';
+import { encodeHeaderBlock } from '../lib/grpc/http2/hpack.ts';
 
 const FRAME_BYTES_MAX = 1 << 20;
 const WINDOW_BYTES = 0x3fff_ffff;

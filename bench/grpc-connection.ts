@@ -3,7 +3,7 @@
  * one HTTP/2 connection, and writes the requests of a turn at once.
  */
 import { connect, type Socket } from 'node:net';
-import { FrameReader, type FrameSink } from '../grpc/http2/frame-reader.ts';
+import { FrameReader, type FrameSink } from '../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
   Flag,
@@ -18,8 +18,8 @@ import {
   readUint32,
   Setting,
   settingsPayload,
-} from '../grpc/http2/frames.ts';
-import { encodeHeaderBlock, HpackDecoder } from '../grpc/http2/hpack.ts';
+} from '../lib/grpc/http2/frames.ts';
+import { encodeHeaderBlock, HpackDecoder } from '../lib/grpc/http2/hpack.ts';
 import { GRPC_PREFIX_BYTES, type StreamSink, UnaryReply, UnaryReplyBytes } from './grpc-sinks.ts';
 
 const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;

@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { rpcs } from '../core/rpc/table.ts';
 import { encode } from '../core/wire/binary.ts';
 import { PutRequest } from '../core/wire/messages.ts';
-import { SCHEMAS_PREFIX } from '../records/schema.ts';
+import { SCHEMAS_PREFIX } from '../model/schemas/schema.ts';
 import { etcdVersion } from './etcd-binary.ts';
 import { median } from './histogram.ts';
 import { type CallKind, type LoadOptions, type LoadResult, runLoad } from './load.ts';

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Client } from '../client/index.ts';
 import { run } from '../ctl/run.ts';
-import { PROGRAMS_PREFIX, readProgram } from '../records/program.ts';
+import { PROGRAMS_PREFIX, readProgram } from '../model/releases/program.ts';
 import { Histogram } from './histogram.ts';
 import { cpuSecondsOf, memoryOf } from './proc.ts';
 import { type ClusterUnderTest, type ServerName, startServers } from './servers.ts';

@@ -30,7 +30,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../core/wire/messages.ts';
-import { Backoff, onAbort, sleep } from '../host/wait.ts';
+import { Backoff, onAbort, sleep } from '../lib/host/wait.ts';
 import type { CallOptions, CallTarget, KeepLeaseOptions, KeptLease, Key, WatchItem, WatchOptions } from './api.ts';
 import { checkCall } from './call-options.ts';
 import { type ConnectionOptions, cancelled, type Endpoint, type RequestMetadata, wasUnhandled } from './endpoint.ts';

@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import tls from 'node:tls';
-import { pemOptions } from '../host/pem.ts';
+import { pemOptions } from '../lib/host/pem.ts';
 import { type Address, socketAddress } from './address.ts';
 import { connectionOptions, type TlsOptions } from './tls.ts';
 

@@ -1,6 +1,6 @@
 /** Credential files for applications, with the argument checks that callers in JavaScript need. */
-import * as files from '../host/credential-files.ts';
-import type { Pem } from '../host/pem.ts';
+import * as files from '../lib/host/credential-files.ts';
+import type { Pem } from '../lib/host/pem.ts';
 import { namesCheck, wrong } from './call-options.ts';
 
 const checkOptions = namesCheck<files.ReloadOptions>({ onProblem: 'call' });

@@ -1,6 +1,6 @@
 /** The endpoints of a client, and the one in use. A connected endpoint is used until a caller reports a failure. */
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
-import { Backoff, sleep } from '../host/wait.ts';
+import { Backoff, sleep } from '../lib/host/wait.ts';
 import { type ConnectionOptions, cancelled, Endpoint } from './endpoint.ts';
 import { type Credentials, Login } from './login.ts';
 import type { TlsOptions } from './tls.ts';

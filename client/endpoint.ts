@@ -5,8 +5,8 @@
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import type { Callable } from '../core/rpc/rpc.ts';
 import { decode, encode } from '../core/wire/binary.ts';
-import { checkPem } from '../host/pem.ts';
-import { onAbort } from '../host/wait.ts';
+import { checkPem } from '../lib/host/pem.ts';
+import { onAbort } from '../lib/host/wait.ts';
 import { type Address, parseEndpoint, socketAddress } from './address.ts';
 import { whyNotConnected } from './connection-probe.ts';
 import { Channel, type Request } from './grpc/channel.ts';

@@ -6,7 +6,7 @@
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../core/wire/messages.ts';
-import { SleepAwareClock } from '../host/sleep-aware-clock.ts';
+import { SleepAwareClock } from '../lib/host/sleep-aware-clock.ts';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from './api.ts';
 import { checkedSignal } from './checked-signal.ts';
 import type { EndpointSet } from './endpoint-set.ts';

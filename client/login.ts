@@ -4,7 +4,7 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
-import { sleep } from '../host/wait.ts';
+import { sleep } from '../lib/host/wait.ts';
 import { cancelled, type Endpoint } from './endpoint.ts';
 
 /** The limit of setTimeout. */

@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 import { type ConnectionOptions, checkServerIdentity } from 'node:tls';
-import { checkPem, type Pem, pemOptions } from '../host/pem.ts';
+import { checkPem, type Pem, pemOptions } from '../lib/host/pem.ts';
 
 export interface TlsOptions extends Pem {
   /** Accepts any certificate. For tests only: it gives no protection against an impostor. */

@@ -1,6 +1,6 @@
 /** Waits that outlast an unreachable store, until a signal ends them. */
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
-import { Backoff, onAbort, sleep } from '../host/wait.ts';
+import { Backoff, onAbort, sleep } from '../lib/host/wait.ts';
 import type { CallOptions } from './api.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** The dialog behind `?`: language, colours, who is logged in, and the keyboard. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { NAME_KEY, NAME_MAX as STORE_NAME_MAX } from '../records/name.ts';
+import { NAME_KEY, NAME_MAX as STORE_NAME_MAX } from '../model/store-name.ts';
 import { help } from './bar.tsx';
 import { Wrong } from './parts/wrong.tsx';
 import { chooseName, NAME_MAX, ownName } from './store/author.ts';

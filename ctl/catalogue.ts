@@ -91,7 +91,7 @@ export const version3: readonly Group[] = [
       options: 'Lists the global flags',
       completion: 'Generates completion scripts for bash, zsh and fish',
     },
-    load: async () => (await import('./more/about.ts')).addAboutCommands,
+    load: async () => (await import('./shell/about.ts')).addAboutCommands,
     offline: true,
   },
 ];
@@ -104,11 +104,11 @@ export const beyond: readonly Group[] = [
   },
   {
     commands: { du: 'Counts keys and bytes below a prefix, by child' },
-    load: async () => (await import('./more/explore.ts')).addExploreCommands,
+    load: async () => (await import('./keys/du.ts')).addExploreCommands,
   },
   {
     commands: { diff: 'Compares two prefixes, a prefix with its past, or a folder with a prefix' },
-    load: async () => (await import('./config/diff.ts')).addDiffCommand,
+    load: async () => (await import('./apply/diff.ts')).addDiffCommand,
     failure: 2,
   },
   {
@@ -125,12 +125,12 @@ export const beyond: readonly Group[] = [
   },
   {
     commands: { apply: 'Makes the keys of a prefix equal to the files of a folder' },
-    load: async () => (await import('./config/apply.ts')).addApplyCommand,
+    load: async () => (await import('./apply/apply.ts')).addApplyCommand,
     failure: 1,
   },
   {
     commands: { config: 'Publishes releases of a configuration, and shows its options' },
-    load: async () => (await import('./config/layers.ts')).addConfigCommand,
+    load: async () => (await import('./config/command.ts')).addConfigCommand,
   },
   {
     commands: { backup: 'Saves verified snapshots in a folder, and deletes old ones' },
@@ -138,15 +138,15 @@ export const beyond: readonly Group[] = [
   },
   {
     commands: { top: 'Shows the load of each member continuously' },
-    load: async () => (await import('./more/top.ts')).addTopCommand,
+    load: async () => (await import('./diagnose/top.ts')).addTopCommand,
   },
   {
     commands: { failing: 'Shows which services and files fail, and why' },
-    load: async () => (await import('./more/failing.ts')).addFailingCommand,
+    load: async () => (await import('./diagnose/failing.ts')).addFailingCommand,
   },
   {
     commands: { doctor: 'Finds problems of a cluster and suggests remedies' },
-    load: async () => (await import('./more/doctor.ts')).addDoctorCommand,
+    load: async () => (await import('./diagnose/doctor.ts')).addDoctorCommand,
   },
 ];
 

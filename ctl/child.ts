@@ -1,6 +1,6 @@
 /** Runs the commands that users give to watch, exec-watch and lock, with variables in their environment. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { textToBytes } from '../text/byte-text.ts';
+import { textToBytes } from '../lib/text/byte-text.ts';
 import type { Context } from './context.ts';
 import { humanBytes } from './output/text.ts';
 

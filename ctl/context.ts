@@ -8,7 +8,7 @@ import type { Client, TlsOptions } from '../client/index.ts';
 import type { Credentials } from '../client/login.ts';
 import type { RosterError } from '../core/errors.ts';
 import { assert } from '../core/util/assert.ts';
-import { textToBytes } from '../text/byte-text.ts';
+import { textToBytes } from '../lib/text/byte-text.ts';
 import { remedy } from './hints.ts';
 import type { Format } from './output/print.ts';
 import type { Store2 } from './v2/store.ts';

@@ -1,7 +1,7 @@
 /** Users and passwords from flags, files, or from a question on the terminal. */
 import type { Credentials } from '../client/login.ts';
-import { readPasswordFile } from '../host/credential-files.ts';
-import { messageOf } from '../host/log.ts';
+import { readPasswordFile } from '../lib/host/credential-files.ts';
+import { messageOf } from '../lib/host/log.ts';
 import { CommandError, Exit, type Io } from './context.ts';
 
 /** The values of `--user NAME:PASSWORD`, `--password` and `--password-file`; '' for a flag that is not set. */

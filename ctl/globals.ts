@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander';
 import type { TlsOptions } from '../client/index.ts';
 import { goDurationMs } from '../core/util/go-duration.ts';
-import { readTlsFiles } from '../host/credential-files.ts';
+import { readTlsFiles } from '../lib/host/credential-files.ts';
 import { onByDefault } from './arguments.ts';
 import { CommandError, Exit, type Globals, type Io } from './context.ts';
 import { credentialsOf, fromFiles } from './credentials.ts';

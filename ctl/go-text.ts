@@ -4,7 +4,7 @@
  */
 
 import type { ByteString } from '../core/util/bytes.ts';
-import { byteStringToText, bytesToText, textToByteString } from '../text/byte-text.ts';
+import { byteStringToText, bytesToText, textToByteString } from '../lib/text/byte-text.ts';
 
 /** A duration in Go's format: `1.234567ms`, `2.5s`. */
 export function goDuration(ms: number): string {

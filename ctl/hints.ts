@@ -1,6 +1,6 @@
 /** One-sentence hints for errors that the user can do something about. */
 import { type ErrorCode, GrpcStatus, type RosterError } from '../core/errors.ts';
-import { refusingPrefix } from '../formats/schema/refusal.ts';
+import { refusingPrefix } from '../lib/formats/schema/refusal.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:

@@ -1,11 +1,11 @@
 /**
  * The command line and the variables of rosterctl without loss. Keys and values are bytes, so a string may hold bytes
- * that are not UTF-8, each as a lone surrogate (text/byte-text.ts). Commands name the arguments that they turn into
+ * that are not UTF-8, each as a lone surrogate (lib/text/byte-text.ts). Commands name the arguments that they turn into
  * bytes again; everything else must be text.
  */
 import type { Command } from 'commander';
-import { argumentBytes, REPLACEMENT, variableBytes } from '../host/raw-process.ts';
-import { bytesToText } from '../text/byte-text.ts';
+import { argumentBytes, REPLACEMENT, variableBytes } from '../lib/host/raw-process.ts';
+import { bytesToText } from '../lib/text/byte-text.ts';
 import { CommandError, Exit, type Io } from './context.ts';
 import { goQuote } from './go-text.ts';
 

@@ -1,7 +1,7 @@
 /** Reads standard input line by line. */
 import type { Readable } from 'node:stream';
 import { type ByteString, toByteString } from '../core/util/bytes.ts';
-import { byteStringToText } from '../text/byte-text.ts';
+import { byteStringToText } from '../lib/text/byte-text.ts';
 
 export interface LineSource {
   /**

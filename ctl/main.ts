@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The rosterctl program: calls run.ts, and exits when the command has ended. */
 import type { Writable } from 'node:stream';
-import { exitCodeOf, onStopRequest, stopSignals } from '../host/stop-requests.ts';
+import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { CommandError, Exit } from './context.ts';
 import { exactInput } from './input.ts';
 import { run } from './run.ts';

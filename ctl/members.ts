@@ -3,7 +3,7 @@
  * change back. Also tells how to start a new member. Both APIs use it.
  */
 import { lookup } from 'node:dns/promises';
-import { sleep } from '../host/wait.ts';
+import { sleep } from '../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from './context.ts';
 
 /** A member as the cluster lists it. The name is empty until its first start. */

@@ -1,7 +1,7 @@
 /** Asks questions on the terminal, with hidden input for passwords. Fails without a terminal instead of waiting. */
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { REPLACEMENT } from '../host/raw-process.ts';
+import { REPLACEMENT } from '../lib/host/raw-process.ts';
 import { CommandError, Exit, type Io } from './context.ts';
 
 const silent = () => new Writable({ write: (_chunk, _encoding, done) => done() });

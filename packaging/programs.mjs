@@ -35,7 +35,7 @@ export const GROUPS = [
   {
     name: 'core',
     test: sources(
-      /^(?:core\/(?:util|wire|rpc|errors)|host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
+      /^(?:core\/(?:util|wire|rpc|errors)|lib\/host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
     ),
     priority: 3,
   },

@@ -3,10 +3,10 @@
  * flags, processes and signals.
  */
 
-import { engineAddress } from '../host/docker/engine.ts';
-import { type Logger, silentLogger } from '../host/log.ts';
-import type { Pem } from '../host/pem.ts';
-import { sleep } from '../host/wait.ts';
+import { engineAddress } from '../lib/host/docker/engine.ts';
+import { type Logger, silentLogger } from '../lib/host/log.ts';
+import type { Pem } from '../lib/host/pem.ts';
+import { sleep } from '../lib/host/wait.ts';
 import { hostAddresses } from './address/host.ts';
 import { type AddressRule, hostIp } from './address/rules.ts';
 import type { TaggedRules } from './address/tagged.ts';
@@ -139,7 +139,7 @@ export interface RunningAgent {
 
 /**
  * The client of an etcd v3 store, or another registry. The caller closes it after the agent. With `records`, the registry
- * also gets the reasons of failures (`records/`), as a store always does.
+ * also gets the reasons of failures (`model/`), as a store always does.
  */
 export type AgentStore = { readonly client: StoreClient } | { readonly registry: Registry; readonly records?: boolean };
 

@@ -4,7 +4,7 @@
  */
 
 import type { HostCheck } from '../client/discovery/instance.ts';
-import type { Logger } from '../host/log.ts';
+import type { Logger } from '../lib/host/log.ts';
 import { HostState } from './health/host-state.ts';
 import type { WithdrawalGuard } from './health/withdrawal-guard.ts';
 import type { Service } from './service.ts';

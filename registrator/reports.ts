@@ -1,7 +1,7 @@
-/** Makes the records that tell people why services fail and which keys they read (`records/`). */
+/** Makes the records that tell people why services fail and which keys they read (`model/`). */
 import { hostname } from 'node:os';
 import { stripVTControlCharacters } from 'node:util';
-import type { Logger } from '../host/log.ts';
+import type { Logger } from '../lib/host/log.ts';
 import {
   FAILED_CHECKS_MAX,
   FAILURE_TEXT_MAX,
@@ -9,8 +9,8 @@ import {
   FAILURES_PREFIX,
   type FailedCheck,
   type FailureRecord,
-} from '../records/failure.ts';
-import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../records/reads.ts';
+} from '../model/services/failure.ts';
+import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../model/services/reads.ts';
 import { fullName } from './desired.ts';
 import { formatPlace, type Service } from './service.ts';
 import type { RecordSource } from './write/records.ts';

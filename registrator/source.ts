@@ -5,7 +5,7 @@
  */
 
 import type { HostCheck } from '../client/discovery/instance.ts';
-import type { Logger } from '../host/log.ts';
+import type { Logger } from '../lib/host/log.ts';
 import type { CheckContext } from './health/definition.ts';
 import type { Service } from './service.ts';
 

@@ -2,10 +2,10 @@
 import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
 import { similarNames } from '../core/util/similar-names.ts';
-import { argumentBytes, REPLACEMENT } from '../host/raw-process.ts';
+import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 /** `roster`: runs a command. Handles what concerns the process: signals, exit codes and fatal errors. */
-import { exitCodeOf, onStopRequest, stopSignals } from '../host/stop-requests.ts';
-import { aborted } from '../host/wait.ts';
+import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
+import { aborted } from '../lib/host/wait.ts';
 import { AuditLog } from './config/audit-log.ts';
 import { UsageError } from './config/flag-table.ts';
 import { createLogger, type Logger } from './config/log.ts';

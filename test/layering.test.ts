@@ -54,36 +54,36 @@ const allowed: Record<string, readonly string[]> = {
   'core/node': ['core/machine.ts', 'core/apply', 'core/raft', 'core/log', 'core/wire', 'core/util', 'core/errors.ts'],
 
   // The machine that a program runs on.
-  host: ['core/util', 'core/errors.ts'],
-  'host/docker': ['host'],
+  'lib/host': ['core/util', 'core/errors.ts'],
+  'lib/host/docker': ['lib/host'],
   // Text that may hold any bytes, and Go's rules for it.
-  text: ['core/util'],
-  'go-template': ['text', 'core/util'],
+  'lib/text': ['core/util'],
+  'lib/go-template': ['lib/text', 'core/util'],
   // What people write: YAML, TOML and JSON, for all programs.
-  formats: ['text', 'host', 'core/util'],
-  'formats/schema': ['formats', 'records', 'core/util'],
+  'lib/formats': ['lib/text', 'lib/host', 'core/util'],
+  'lib/formats/schema': ['lib/formats', 'model', 'core/util'],
   // What one program writes to the store and another reads. The console's pages do, too.
-  records: [],
+  model: [],
 
   // A gRPC server that knows no store.
-  'grpc/http2': ['core/util'],
-  'grpc/call': ['core'],
-  'grpc/server': ['grpc/call', 'grpc/http2', 'core'],
+  'lib/grpc/http2': ['core/util'],
+  'lib/grpc/call': ['core'],
+  'lib/grpc/server': ['lib/grpc/call', 'lib/grpc/http2', 'core'],
 
   // Runs in a browser.
   'client/browser': ['client/options'],
   'client/options': ['core/util'],
-  client: ['client/options', 'records', 'host', 'core/rpc', 'core/wire', 'core/util', 'core/errors.ts'],
+  client: ['client/options', 'model', 'lib/host', 'core/rpc', 'core/wire', 'core/util', 'core/errors.ts'],
 
-  'server/config': ['formats', 'core/util', 'core/errors.ts'],
+  'server/config': ['lib/formats', 'core/util', 'core/errors.ts'],
 
-  'server/transport/listen': ['server/transport/tls', 'server/config', 'grpc/http2'],
+  'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2'],
   'server/transport/tls': ['server/config', 'core/errors.ts'],
-  'server/transport/upstream': ['client', 'host', 'core/rpc', 'core/errors.ts'],
+  'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
 
   // The file format alone: what the buckets mean is the business of the snapshots.
   'server/storage/bbolt': ['core/util', 'core/errors.ts'],
-  'server/storage/disk': ['server/config', 'host', 'core'],
+  'server/storage/disk': ['server/config', 'lib/host', 'core'],
   'server/storage/memory': ['core'],
   'server/storage/etcd': [
     'server/storage/snapshot',
@@ -109,7 +109,7 @@ const allowed: Record<string, readonly string[]> = {
     'server/storage/etcd',
     'server/storage/memory',
     'server/config',
-    'host',
+    'lib/host',
     'core',
   ],
   'server/member/discovery': [
@@ -117,16 +117,16 @@ const allowed: Record<string, readonly string[]> = {
     'server/transport/upstream',
     'server/config',
     'client',
-    'host',
+    'lib/host',
     'core',
   ],
-  'server/member/upkeep': ['server/storage/disk', 'server/config', 'host', 'core'],
+  'server/member/upkeep': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
 
   'server/api/threads': [],
-  'server/api/security': ['server/api/threads', 'server/config', 'host', 'core'],
-  'server/api/schemas': ['server/api/threads', 'server/config', 'formats', 'records', 'core'],
+  'server/api/security': ['server/api/threads', 'server/config', 'lib/host', 'core'],
+  'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
-    'grpc/call',
+    'lib/grpc/call',
     'server/api/schemas',
     'server/api/security',
     'server/member/upkeep',
@@ -134,9 +134,9 @@ const allowed: Record<string, readonly string[]> = {
     'server/config',
     'core',
   ],
-  'server/api/http': ['grpc/call', 'grpc/server', 'grpc/http2', 'server/config', 'core'],
+  'server/api/http': ['lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
   'server/api/monitoring': [
-    'grpc/call',
+    'lib/grpc/call',
     'server/api/rpc',
     'server/member/measurements',
     'server/member/peer',
@@ -144,49 +144,49 @@ const allowed: Record<string, readonly string[]> = {
     'server/config',
     'core',
   ],
-  'server/api/gateway': ['grpc/call', 'grpc/server', 'server/api/http', 'server/api/rpc', 'core'],
+  'server/api/gateway': ['lib/grpc/call', 'lib/grpc/server', 'server/api/http', 'server/api/rpc', 'core'],
   'server/api/kv': [
-    'formats/schema',
-    'grpc/call',
+    'lib/formats/schema',
+    'lib/grpc/call',
     'server/api/gateway',
     'server/api/http',
     'server/api/rpc',
     'server/config',
     'core',
   ],
-  'server/api/config': ['formats', 'grpc/call', 'server/api/http', 'server/api/kv', 'server/api/rpc', 'core'],
+  'server/api/spring': ['lib/formats', 'lib/grpc/call', 'server/api/http', 'server/api/kv', 'server/api/rpc', 'core'],
   'server/api/v2': [
-    'formats/schema',
-    'grpc/call',
+    'lib/formats/schema',
+    'lib/grpc/call',
     'server/api/http',
     'server/api/monitoring',
     'server/api/rpc',
     'server/member/measurements',
-    'grpc/http2',
+    'lib/grpc/http2',
     'core',
   ],
   'server/api/listeners': [
-    'grpc/call',
+    'lib/grpc/call',
     'server/api/gateway',
-    'grpc/server',
+    'lib/grpc/server',
     'server/api/rpc',
-    'grpc/http2',
+    'lib/grpc/http2',
     'server/transport/listen',
     'server/transport/tls',
     'server/config',
     'core',
   ],
   'server/console': [
-    'records',
+    'model',
     'server/api',
     'server/member/measurements',
     'server/member/peer',
     'server/config',
-    'grpc/call',
+    'lib/grpc/call',
     'core',
   ],
   // The pages run in a browser.
-  console: ['records', 'formats/toml.ts'],
+  console: ['model', 'lib/formats/toml.ts'],
 
   'server/programs/service-manager': [],
   'server/programs/init': ['server/config', 'core'],
@@ -197,7 +197,7 @@ const allowed: Record<string, readonly string[]> = {
     'server/transport/tls',
     'server/config',
     'core',
-    'grpc/call',
+    'lib/grpc/call',
   ],
   'server/programs/dev': [
     'server/programs/serve',
@@ -205,18 +205,18 @@ const allowed: Record<string, readonly string[]> = {
     'registrator',
     'confd',
     'client',
-    'records',
-    'grpc',
-    'host',
+    'model',
+    'lib/grpc',
+    'lib/host',
     'core',
   ],
   'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'core'],
-  'server/programs/start': ['server/config', 'host'],
+  'server/programs/start': ['server/config', 'lib/host'],
   'server/programs/tcp-gateway': ['server/programs/start', 'server/member/discovery', 'server/config', 'core'],
   'server/programs/grpc-proxy': [
     'server/programs/start',
     'server/programs/tcp-gateway',
-    'grpc/call',
+    'lib/grpc/call',
     'server/api/listeners',
     'server/api/monitoring',
     'server/api/rpc',
@@ -224,13 +224,13 @@ const allowed: Record<string, readonly string[]> = {
     'server/transport/tls',
     'server/transport/upstream',
     'server/config',
-    'host',
+    'lib/host',
     'client',
     'core',
   ],
   // Commands of one file, which work on the files of a stopped member.
   'server/programs': ['server/api/security', 'server/member/start', 'server/storage', 'server/config', 'core'],
-  'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'host', 'core'],
+  'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'lib/host', 'core'],
 
   // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
   ctl: [
@@ -238,10 +238,10 @@ const allowed: Record<string, readonly string[]> = {
     'server/storage',
     'server/config',
     'client',
-    'formats',
-    'records',
-    'text',
-    'host',
+    'lib/formats',
+    'model',
+    'lib/text',
+    'lib/host',
     'core/rpc',
     'core/wire',
     'core/util',
@@ -250,12 +250,12 @@ const allowed: Record<string, readonly string[]> = {
 
   // Templates in a container's settings are Go's, as registrator's are.
   registrator: [
-    'records',
+    'model',
     'client',
-    'formats',
-    'go-template',
-    'host',
-    'grpc',
+    'lib/formats',
+    'lib/go-template',
+    'lib/host',
+    'lib/grpc',
     'core/rpc',
     'core/wire',
     'core/util',
@@ -264,11 +264,11 @@ const allowed: Record<string, readonly string[]> = {
 
   // What the renderer tells others while it works.
   'confd/events.ts': [],
-  'confd/keys': ['records', 'client', 'formats', 'text', 'host', 'core/wire', 'core/util', 'core/errors.ts'],
-  'confd/templates': ['confd/keys', 'go-template', 'text', 'host', 'core/util'],
-  'confd/reload': ['confd/events.ts', 'host'],
-  'confd/resources': ['confd/reload', 'confd/templates', 'confd/keys', 'formats', 'host', 'core/util'],
-  'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'records', 'formats', 'host'],
+  'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
+  'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
+  'confd/reload': ['confd/events.ts', 'lib/host'],
+  'confd/resources': ['confd/reload', 'confd/templates', 'confd/keys', 'lib/formats', 'lib/host', 'core/util'],
+  'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host'],
   'confd/render': [
     'confd/events.ts',
     'confd/targets',
@@ -277,12 +277,21 @@ const allowed: Record<string, readonly string[]> = {
     'confd/templates',
     'confd/keys',
     'client/sealed',
-    'records',
-    'host',
+    'model',
+    'lib/host',
   ],
-  'confd/program': ['confd', 'records', 'client', 'formats', 'host', 'core/util', 'core/errors.ts'],
+  'confd/program': ['confd', 'model', 'client', 'lib/formats', 'lib/host', 'core/util', 'core/errors.ts'],
 
-  bench: ['core', 'client', 'ctl', 'records', 'grpc', 'registrator/xds/messages.ts', 'server/transport/listen', 'host'],
+  bench: [
+    'core',
+    'client',
+    'ctl',
+    'model',
+    'lib/grpc',
+    'registrator/xds/messages.ts',
+    'server/transport/listen',
+    'lib/host',
+  ],
 };
 const rooms = Object.keys(allowed).sort((a, b) => b.length - a.length);
 
@@ -324,22 +333,7 @@ function importedRooms(room: string): string[] {
   }).filter((other) => other !== room);
 }
 
-const files = [
-  'core',
-  'host',
-  'text',
-  'go-template',
-  'formats',
-  'records',
-  'grpc',
-  'server',
-  'console',
-  'client',
-  'ctl',
-  'registrator',
-  'confd',
-  'bench',
-]
+const files = ['core', 'lib', 'model', 'server', 'console', 'client', 'ctl', 'registrator', 'confd', 'bench']
   .flatMap((folder) => sources(join(root, folder)))
   .map((path) => relative(root, path));
 
@@ -409,11 +403,11 @@ describe('layering', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('formats/ alone reads YAML and TOML, because it adds limits and better messages', () => {
+  it('lib/formats/ alone reads YAML and TOML, because it adds limits and better messages', () => {
     const readers = files.filter((path) =>
       /(?:from |\()'(?:yaml|smol-toml)'/.test(readFileSync(join(root, path), 'utf8')),
     );
-    expect(readers).toEqual(['formats/toml.ts', 'formats/yaml.ts']);
+    expect(readers).toEqual(['lib/formats/toml.ts', 'lib/formats/yaml.ts']);
   });
 
   it('core knows no clock, no chance, no process, no package', () => {

@@ -1,7 +1,7 @@
 /** Containers that do nothing, on an engine that the person who measures has named. */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { DockerEngine } from '../../host/docker/engine.ts';
+import { DockerEngine } from '../../lib/host/docker/engine.ts';
 
 const FIRST_PORT = 20_000;
 

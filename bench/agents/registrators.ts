@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { Histogram } from '../histogram.ts';
 import { cpuSecondsOf, memoryOf } from '../proc.ts';
 import { type Program, startProgram, startRoster } from '../programs.ts';

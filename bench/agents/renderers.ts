@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { median } from '../histogram.ts';
 import { cpuSecondsOf, memoryOf } from '../proc.ts';
 import { short, table } from '../report/tables.ts';

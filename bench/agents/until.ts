@@ -1,4 +1,4 @@
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 
 export const PATIENCE_MS = 300_000;
 const POLL_MS = 10;

@@ -1,6 +1,6 @@
 /** Which programs try a release before the others. Each decides by itself, and anybody can tell how it decides. */
 import { createHash } from 'node:crypto';
-import type { CanaryRecord } from '../../records/release.ts';
+import type { CanaryRecord } from '../../model/releases/release.ts';
 
 export interface Instance {
   /** Unique among the programs with this configuration. */

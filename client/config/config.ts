@@ -7,7 +7,7 @@ import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { sleep, within } from '../../host/wait.ts';
+import { sleep, within } from '../../lib/host/wait.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
 import { prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';

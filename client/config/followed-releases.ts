@@ -14,8 +14,8 @@ import {
   readCanary,
   readConfiguration,
   readRelease,
-} from '../../records/release.ts';
-import { valuesByKey } from '../../records/released-values.ts';
+} from '../../model/releases/release.ts';
+import { valuesByKey } from '../../model/releases/released-values.ts';
 import { keyBytes, prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';

@@ -3,8 +3,8 @@
  * something changes.
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { sleep } from '../../host/wait.ts';
-import { PROGRAMS_PREFIX, type ProgramRecord, REFUSAL_TEXT_MAX, type Refusal } from '../../records/program.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { PROGRAMS_PREFIX, type ProgramRecord, REFUSAL_TEXT_MAX, type Refusal } from '../../model/releases/program.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';
 import type { Instance } from './canary.ts';

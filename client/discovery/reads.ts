@@ -1,7 +1,7 @@
 /** Tells people in the store which keys a program reads. Nothing else depends on it. */
 import { hostname } from 'node:os';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { READS_MAX, READS_PREFIX, type ReadsRecord, readKeyFault } from '../../records/reads.ts';
+import { READS_MAX, READS_PREFIX, type ReadsRecord, readKeyFault } from '../../model/services/reads.ts';
 import { wrong } from '../call-options.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';

@@ -2,7 +2,7 @@
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { within } from '../../host/wait.ts';
+import { within } from '../../lib/host/wait.ts';
 import { namesCheck, wrong } from '../call-options.ts';
 import { follow } from '../follow.ts';
 import type { KeyCalls } from '../key-calls.ts';

@@ -3,7 +3,7 @@
  * etcd's API needs, on node:http2. A call is never repeated here.
  */
 import { GrpcStatus } from '../../core/errors.ts';
-import { onAbort } from '../../host/wait.ts';
+import { onAbort } from '../../lib/host/wait.ts';
 import { Call, type CallEvents } from './call.ts';
 import { type Connection, type Keepalive, openConnection, type Place } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';

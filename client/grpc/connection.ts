@@ -2,7 +2,7 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions as TlsConnectionOptions } from 'node:tls';
-import { onAbort } from '../../host/wait.ts';
+import { onAbort } from '../../lib/host/wait.ts';
 import { connectThrough, proxyFor } from './proxy.ts';
 
 export interface Place {

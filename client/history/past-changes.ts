@@ -5,7 +5,7 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import { CHANGES_DEFAULT } from '../../core/wire/history.ts';
 import { EventType } from '../../core/wire/messages.ts';
-import { OVERRIDES_PREFIX } from '../../records/override.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import type { CallTarget } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { Author } from '../options/authorship.ts';

@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import { Backoff, onAbort, sleep } from '../../host/wait.ts';
+import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
 import { type Snapshot, SnapshotFile } from './snapshot-file.ts';
 
 export interface LiveOptions {

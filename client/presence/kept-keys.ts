@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
-import { Backoff, onAbort, sleep, within } from '../../host/wait.ts';
+import { Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
 import type { KeptLease } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { OptionNames } from '../options/option-names.ts';

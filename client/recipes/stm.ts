@@ -5,7 +5,7 @@
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { asBuffer, type ByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { etcdOf } from '../any-client.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../api.ts';
 import { CALL_NAMES, checkWork, namesCheck } from '../call-options.ts';

@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { ENCRYPTED, SEALED } from '../../records/sealed-text.ts';
+import { ENCRYPTED, SEALED } from '../../model/config/sealed-text.ts';
 import { SpringCipher } from './spring-cipher.ts';
 
 const NONCE_BYTES = 12;

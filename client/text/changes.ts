@@ -2,7 +2,7 @@
 import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { onAbort } from '../../host/wait.ts';
+import { onAbort } from '../../lib/host/wait.ts';
 import { checkCall, namesCheck } from '../call-options.ts';
 import { follow, type Step } from '../follow.ts';
 import { authorsOf } from '../history/authors.ts';

@@ -1,4 +1,4 @@
-import { onAbort } from '../../host/wait.ts';
+import { onAbort } from '../../lib/host/wait.ts';
 
 /** Wakes everybody who waits for the next change. */
 export class Activity {

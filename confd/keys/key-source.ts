@@ -3,7 +3,7 @@
  * several. test/conformance/key-source.ts tests all of them.
  */
 import type { EtcdClient } from '../../client/api.ts';
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Change, KeyTree } from './key-tree.ts';
 import type { FollowedReleases } from './releases.ts';
 

@@ -2,8 +2,8 @@
  * Stores keys as a tree of path segments, so that listing one level costs no more than its size. Each write returns the
  * key and the directories that it changed.
  */
-import type { KeyValueText } from '../../text/byte-text.ts';
-import { compareText } from '../../text/go-path.ts';
+import type { KeyValueText } from '../../lib/text/byte-text.ts';
+import { compareText } from '../../lib/text/go-path.ts';
 
 /** A key, a directory above keys, or both. */
 export interface KeyNode {

@@ -3,9 +3,9 @@
  * everything that is read, which later shows whether a change affects the resource.
  */
 
-import { bytesToText } from '../../text/byte-text.ts';
-import { compileGlob, type Glob } from '../../text/glob.ts';
-import { basePath, compareText, sortText } from '../../text/go-path.ts';
+import { bytesToText } from '../../lib/text/byte-text.ts';
+import { compileGlob, type Glob } from '../../lib/text/glob.ts';
+import { basePath, compareText, sortText } from '../../lib/text/go-path.ts';
 import type { KeyNode, KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 

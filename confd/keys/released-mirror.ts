@@ -1,7 +1,7 @@
 /** The copy of the store's keys for a renderer that takes part in the trials of releases. */
 import type { EtcdClient } from '../../client/api.ts';
-import type { Logger } from '../../host/log.ts';
-import { aborted, within } from '../../host/wait.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { aborted, within } from '../../lib/host/wait.ts';
 import type { KeySource, OpenKeys } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror } from './mirror.ts';

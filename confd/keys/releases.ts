@@ -11,8 +11,8 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type KeyValue, RangeRequest } from '../../core/wire/messages.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { aborted, Backoff, sleep, within } from '../../host/wait.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
 import {
   CANARY_NAME,
   CONFIGURATIONS_PREFIX,
@@ -20,9 +20,9 @@ import {
   readCanary,
   readConfiguration,
   readRelease,
-} from '../../records/release.ts';
-import { valuesByKey } from '../../records/released-values.ts';
-import { valueText } from '../../text/byte-text.ts';
+} from '../../model/releases/release.ts';
+import { valuesByKey } from '../../model/releases/released-values.ts';
+import { valueText } from '../../lib/text/byte-text.ts';
 import { inScope } from './scope.ts';
 import type { Values } from './stored-keys.ts';
 

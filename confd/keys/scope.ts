@@ -3,7 +3,7 @@
  * includes the key with that name and all keys below it: `/web` does not include `/web-admin`.
  */
 import { type ByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import { cleanPath } from '../../text/go-path.ts';
+import { cleanPath } from '../../lib/text/go-path.ts';
 
 /**
  * `replace`: a global prefix replaces that of the resource, as in confd since 0.12. `join`: it is put in front of it.

@@ -1,7 +1,7 @@
 /** The keys of `--secret-key-file`. If the file becomes unusable, the keys that it had stay in use. */
 import { KEY_FILE_POLL_MS, readSecretKeys, stampOf } from '../../client/sealed/key-file.ts';
 import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 
 export class SecretKeyFile {
   readonly #file: string;

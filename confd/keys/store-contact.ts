@@ -1,5 +1,5 @@
 /** Remembers whether the store answers. Logs one line when it has been silent for a while, and one when it is back. */
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 
 /** A shorter silence is not reported, because a store that restarts is soon back. */
 export const SILENCE_MS = 3_000;

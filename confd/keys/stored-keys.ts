@@ -2,7 +2,7 @@
  * The keys of the store behind a tree. While a release is tried, the tree has its values below that prefix, and the keys
  * themselves are kept here.
  */
-import type { KeyValueText } from '../../text/byte-text.ts';
+import type { KeyValueText } from '../../lib/text/byte-text.ts';
 import { type Change, isCleanKey, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { readSecretKeys } from '../../client/sealed/key-file.ts';
-import { messageOf } from '../../host/log.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import { literalOutsideKeys } from '../render/outside-keys.ts';
 import { loadResources, templateFolder } from '../resources/conf-folder.ts';
 import { TemplateCache } from '../templates/template-cache.ts';

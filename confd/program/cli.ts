@@ -4,7 +4,7 @@
  */
 import { resolveSrv } from 'node:dns/promises';
 import type { EtcdClient } from '../../client/api.ts';
-import { type Logger, messageOf, silentLogger } from '../../host/log.ts';
+import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';

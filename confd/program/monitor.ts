@@ -4,7 +4,7 @@
  */
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
-import { refuseForeignPages } from '../../host/foreign-pages.ts';
+import { refuseForeignPages } from '../../lib/host/foreign-pages.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
 import { SettingsError } from './settings.ts';

@@ -4,8 +4,8 @@
  */
 
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { sleep } from '../../host/wait.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import type { OpenKeys } from '../keys/key-source.ts';
 

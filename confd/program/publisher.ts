@@ -5,9 +5,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient, KeptLease } from '../../client/api.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
-import { type PublishedTemplate, publishedKey } from '../../records/published.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { type PublishedTemplate, publishedKey } from '../../model/renderer-report.ts';
 import type { StatusPublisher } from '../render/renderer.ts';
 
 export const LEASE_SECONDS = 30;

@@ -1,6 +1,6 @@
 /** `roster confd status`: prints the status of a running renderer as a table. */
 import { request } from 'node:http';
-import { messageOf } from '../../host/log.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import { parseAddress, type StatusReport } from './monitor.ts';
 import { readSettings, SettingsError } from './settings.ts';
 

@@ -5,11 +5,11 @@
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
-import { type Command, type CommandResult, commandText, runCommand } from '../../host/command.ts';
-import { engineAddress } from '../../host/docker/engine.ts';
-import { locateEngine } from '../../host/docker/locate.ts';
-import { messageOf } from '../../host/log.ts';
-import { pemOptions } from '../../host/pem.ts';
+import { type Command, type CommandResult, commandText, runCommand } from '../../lib/host/command.ts';
+import { engineAddress } from '../../lib/host/docker/engine.ts';
+import { locateEngine } from '../../lib/host/docker/locate.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { pemOptions } from '../../lib/host/pem.ts';
 import { fillCommand } from './placeholders.ts';
 
 export type ReloadAction =

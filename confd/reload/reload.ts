@@ -1,8 +1,8 @@
 /** Runs one reload: its action, then the probes of all affected resources. */
 
-import { type Command, type CommandResult, commandText, failureText, runCommand } from '../../host/command.ts';
-import type { Logger } from '../../host/log.ts';
-import { onAbort, sleep } from '../../host/wait.ts';
+import { type Command, type CommandResult, commandText, failureText, runCommand } from '../../lib/host/command.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { onAbort, sleep } from '../../lib/host/wait.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ReloadAction } from './reload-action.ts';
 import { type Secrecy, shownResult } from './shown-output.ts';

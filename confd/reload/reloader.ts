@@ -2,7 +2,7 @@
  * Reloads one service after its files have changed. If that fails, it restores the previous files and reloads again, which
  * shows whether the new files were at fault or the service.
  */
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { actionText, type ReloadAction, runAction } from './reload-action.ts';

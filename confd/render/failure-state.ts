@@ -1,6 +1,6 @@
 /** The current failure of a target. A repeated failure is logged at debug level only. */
 
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { FailureStage, RendererHooks } from '../events.ts';
 
 export interface Failure {

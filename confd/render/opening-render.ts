@@ -5,8 +5,8 @@
  * read a secret therefore runs a second time, on the sealed texts. People get to see only what that run gives as well.
  */
 import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
-import { messageOf } from '../../host/log.ts';
-import { isSealed } from '../../records/sealed-text.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { isSealed } from '../../model/config/sealed-text.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';

@@ -1,6 +1,6 @@
 /** Describes the state of templates for `--publish`. publisher.ts writes the descriptions to the store. */
 import { relative } from 'node:path';
-import { OUTPUT_BYTES_MAX, PUBLISHED_READS_MAX, type PublishedTemplate } from '../../records/published.ts';
+import { OUTPUT_BYTES_MAX, PUBLISHED_READS_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { summaryOf } from '../keys/reads-summary.ts';
 import { actionText, fillAction, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';

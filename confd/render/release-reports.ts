@@ -1,6 +1,6 @@
 /** Which releases each template runs, for `--publish`, and the way back if it cannot use one that is tried. */
-import { REFUSAL_TEXT_MAX, type Refusal } from '../../records/program.ts';
-import type { PublishedTemplate } from '../../records/published.ts';
+import { REFUSAL_TEXT_MAX, type Refusal } from '../../model/releases/program.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { FollowedRelease, FollowedReleases } from '../keys/releases.ts';
 
 type Told = Required<Pick<PublishedTemplate, 'runs' | 'refuses'>>;

@@ -4,7 +4,7 @@
  * each other.
  */
 
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import type { KeySource } from '../keys/key-source.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';

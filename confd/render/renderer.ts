@@ -4,11 +4,11 @@
  */
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { collectOrphans } from '../../host/orphans.ts';
-import { isMountInternal } from '../../host/settled.ts';
-import { sleep } from '../../host/wait.ts';
-import type { PublishedTemplate } from '../../records/published.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { collectOrphans } from '../../lib/host/orphans.ts';
+import { isMountInternal } from '../../lib/host/settled.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RendererHooks } from '../events.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
 import type { KeyOrigin, KeySource } from '../keys/key-source.ts';

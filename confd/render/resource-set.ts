@@ -3,9 +3,9 @@
  * one that was last accepted stays in use. reload-group.ts decides when to render, and reloader.ts when to reload.
  */
 
-import { commandText, failureText, runCommand } from '../../host/command.ts';
-import { messageOf } from '../../host/log.ts';
-import type { PublishedTemplate } from '../../records/published.ts';
+import { commandText, failureText, runCommand } from '../../lib/host/command.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { serverChanges } from '../reload/haproxy-config.ts';
 import { changeServers } from '../reload/haproxy-socket.ts';

@@ -3,7 +3,7 @@
  * whose output was last accepted.
  */
 
-import { messageOf } from '../../host/log.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import type { FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { Reads } from '../keys/reader.ts';

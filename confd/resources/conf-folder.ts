@@ -6,9 +6,9 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { formatOf } from '../../formats/format-of.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { isMountInternal, SETTLE_MS, settled } from '../../host/settled.ts';
+import { formatOf } from '../../lib/formats/format-of.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { isMountInternal, SETTLE_MS, settled } from '../../lib/host/settled.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import { parseResources, type Resource, ResourceError } from './template-resource.ts';
 

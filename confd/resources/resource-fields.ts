@@ -1,7 +1,7 @@
 /** The fields of resource files with their types and defaults. Released names must not change. */
 import { constants } from 'node:os';
 import { z } from 'zod';
-import type { Command } from '../../host/command.ts';
+import type { Command } from '../../lib/host/command.ts';
 import { parseDurationMs } from './duration.ts';
 import { groupId, userId } from './owner.ts';
 

@@ -1,10 +1,10 @@
 /** Parses the resource files `conf.d/*.toml`. Every error names the file and the field. */
 import { join, resolve } from 'node:path';
 import type { z } from 'zod';
-import { FormatError } from '../../formats/format-error.ts';
-import { type Format, formatOf } from '../../formats/format-of.ts';
-import { parseToml } from '../../formats/toml.ts';
-import type { Command } from '../../host/command.ts';
+import { FormatError } from '../../lib/formats/format-error.ts';
+import { type Format, formatOf } from '../../lib/formats/format-of.ts';
+import { parseToml } from '../../lib/formats/toml.ts';
+import type { Command } from '../../lib/host/command.ts';
 import { selectedVariables } from '../keys/backends/environment.ts';
 import { effectivePrefix, inScope, normalPath, type PrefixMode } from '../keys/scope.ts';
 import { fillCommand } from '../reload/placeholders.ts';

@@ -1,11 +1,11 @@
 /** Checks the output of a template: its format, and with its `check_cmd` the staged file. */
-import { FormatError } from '../../formats/format-error.ts';
-import type { Format } from '../../formats/format-of.ts';
-import { parseJson } from '../../formats/json.ts';
-import { parseToml } from '../../formats/toml.ts';
-import { parseYaml } from '../../formats/yaml.ts';
-import { commandText, failureText, runCommand } from '../../host/command.ts';
-import type { Logger } from '../../host/log.ts';
+import { FormatError } from '../../lib/formats/format-error.ts';
+import type { Format } from '../../lib/formats/format-of.ts';
+import { parseJson } from '../../lib/formats/json.ts';
+import { parseToml } from '../../lib/formats/toml.ts';
+import { parseYaml } from '../../lib/formats/yaml.ts';
+import { commandText, failureText, runCommand } from '../../lib/host/command.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { fillCommand } from '../reload/placeholders.ts';
 import { type Secrecy, shownResult } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { Secrecy } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { checkFile, checkFormat } from './file-check.ts';

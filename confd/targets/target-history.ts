@@ -1,5 +1,5 @@
 /** What `--publish` tells about one target besides its status: its last output, and how the file on disk compares. */
-import { OUTPUT_BYTES_MAX, type PublishedTemplate } from '../../records/published.ts';
+import { OUTPUT_BYTES_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import type { TargetState } from './target.ts';
 
 export type OnDisk = NonNullable<PublishedTemplate['onDisk']>;

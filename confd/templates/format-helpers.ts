@@ -1,10 +1,10 @@
 /** `printf` and `datetime` for Handlebars templates, based on the functions of the Go templates. */
 
-import { GoCallError } from '../../go-template/errors.ts';
-import { printFormat } from '../../go-template/printf.ts';
-import { GoTime } from '../../go-template/time.ts';
-import { GoList, GoMap, type GoValue } from '../../go-template/values.ts';
-import { byteStringToText, textToByteString } from '../../text/byte-text.ts';
+import { GoCallError } from '../../lib/go-template/errors.ts';
+import { printFormat } from '../../lib/go-template/printf.ts';
+import { GoTime } from '../../lib/go-template/time.ts';
+import { GoList, GoMap, type GoValue } from '../../lib/go-template/values.ts';
+import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
 import { renderBudget } from './render-budget.ts';
 import { HelperError, textArgument } from './text-helpers.ts';
 

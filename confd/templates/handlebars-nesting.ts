@@ -2,7 +2,7 @@
  * Limits how deep the parts of a Handlebars template are nested, before its text is parsed. The package's parser and
  * compiler recurse, and need quadratic time for what is nested.
  */
-import { NESTING_MAX } from '../../go-template/parser.ts';
+import { NESTING_MAX } from '../../lib/go-template/parser.ts';
 
 const TAG = /\{\{[{~&]?(?:!--[\s\S]*?--|[^}]*)/g;
 const OPENS = /^\{\{~?\s*(?:#|\^\s*[^\s}~])/;

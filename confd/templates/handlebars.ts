@@ -4,10 +4,10 @@
  * through its {@link Reader}.
  */
 import Handlebars from 'handlebars';
-import { GoCallError } from '../../go-template/errors.ts';
-import { messageOf } from '../../host/log.ts';
-import { BadPatternError } from '../../text/glob.ts';
-import { sortText } from '../../text/go-path.ts';
+import { GoCallError } from '../../lib/go-template/errors.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { BadPatternError } from '../../lib/text/glob.ts';
+import { sortText } from '../../lib/text/go-path.ts';
 import { type KeyPair, ReadError, type Reader } from '../keys/reader.ts';
 import { keepBackslashes } from './engine-choice.ts';
 import { formatTime, printf } from './format-helpers.ts';

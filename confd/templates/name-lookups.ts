@@ -3,7 +3,7 @@
  * after {@link NameCache.resolve}. A name that cannot be resolved has an empty result, as in confd.
  */
 import { lookup, Resolver } from 'node:dns/promises';
-import type { NameLookups, ServiceRecord } from '../../go-template/function.ts';
+import type { NameLookups, ServiceRecord } from '../../lib/go-template/function.ts';
 
 /** Time limit for one lookup. */
 export const LOOKUP_TIMEOUT_MS = 5_000;

@@ -1,5 +1,5 @@
 /** The budget of the current Handlebars render, whose helpers receive nothing but their arguments. */
-import { Budget } from '../../go-template/budget.ts';
+import { Budget } from '../../lib/go-template/budget.ts';
 
 let current = new Budget();
 

@@ -4,9 +4,9 @@
  */
 import { readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { includedNames } from '../../go-template/include.ts';
-import { settled } from '../../host/settled.ts';
-import { bytesToText } from '../../text/byte-text.ts';
+import { includedNames } from '../../lib/go-template/include.ts';
+import { settled } from '../../lib/host/settled.ts';
+import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { Engine } from './engine-choice.ts';
 import { partialNames, TemplateError } from './handlebars.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';

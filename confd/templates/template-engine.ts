@@ -3,10 +3,10 @@
  * (Handlebars) and go-template/.
  */
 
-import { GoTemplateError } from '../../go-template/errors.ts';
-import type { NameLookups } from '../../go-template/function.ts';
-import { GoTemplate } from '../../go-template/template.ts';
-import { bytesToText, textToBytes } from '../../text/byte-text.ts';
+import { GoTemplateError } from '../../lib/go-template/errors.ts';
+import type { NameLookups } from '../../lib/go-template/function.ts';
+import { GoTemplate } from '../../lib/go-template/template.ts';
+import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { KeyPair, Reader } from '../keys/reader.ts';
 import { chooseEngine, difference, type Engine } from './engine-choice.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';

@@ -3,10 +3,10 @@
  * never a value.
  */
 import { randomUUID } from 'node:crypto';
-import { ITEMS_MAX } from '../../go-template/budget.ts';
-import { byteStringToText, bytesToText, textToByteString, textToBytes } from '../../text/byte-text.ts';
-import { basePath, compareText, dirPath, servicePath } from '../../text/go-path.ts';
-import { toLower, toUpper } from '../../text/runes.ts';
+import { ITEMS_MAX } from '../../lib/go-template/budget.ts';
+import { byteStringToText, bytesToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
+import { basePath, compareText, dirPath, servicePath } from '../../lib/text/go-path.ts';
+import { toLower, toUpper } from '../../lib/text/runes.ts';
 import { renderBudget } from './render-budget.ts';
 
 /** A template function was called with invalid arguments. */

@@ -5,12 +5,12 @@
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { GoCallError } from '../../go-template/errors.ts';
-import { interfaceAddress } from '../../go-template/interface-address.ts';
-import { findPattern, PatternError, replacePattern } from '../../go-template/pattern.ts';
-import { wordFormats } from '../../go-template/word-quoting.ts';
-import { byteStringToText, textToByteString, textToBytes } from '../../text/byte-text.ts';
-import { SPACE } from '../../text/runes.ts';
+import { GoCallError } from '../../lib/go-template/errors.ts';
+import { interfaceAddress } from '../../lib/go-template/interface-address.ts';
+import { findPattern, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
+import { wordFormats } from '../../lib/go-template/word-quoting.ts';
+import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
+import { SPACE } from '../../lib/text/runes.ts';
 import { renderBudget } from './render-budget.ts';
 import { HelperError, type HelperFunction, size, textArgument, truthy } from './text-helpers.ts';
 

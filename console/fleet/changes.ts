@@ -3,9 +3,9 @@
  * far more.
  */
 import { computed, signal } from '@preact/signals';
-import { isAgent } from '../../records/agent.ts';
-import { isReport } from '../../records/prefixes.ts';
-import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../records/release-keys.ts';
+import { isAgent } from '../../model/authors.ts';
+import { isReport } from '../../model/prefixes.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/release-keys.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { revision, watch } from '../store/live.ts';

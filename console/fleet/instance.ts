@@ -1,7 +1,7 @@
 /** One instance of a service, put together from its keys, the record of its agent, and what operators have decided. */
 
-import type { FailedCheck, FailureRecord } from '../../records/failure.ts';
-import { scalarText } from '../../records/json.ts';
+import type { FailedCheck, FailureRecord } from '../../model/services/failure.ts';
+import { scalarText } from '../../model/json.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Decision } from '../store/overrides.ts';

@@ -1,9 +1,9 @@
-/** What agents report beside the services (`records/`): why instances fail, and which keys services read. */
+/** What agents report beside the services (`model/`): why instances fail, and which keys services read. */
 
 import { computed } from '@preact/signals';
-import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../../records/failure.ts';
-import { isString } from '../../records/json.ts';
-import { READS_PREFIX, type ReadsRecord } from '../../records/reads.ts';
+import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../../model/services/failure.ts';
+import { isString } from '../../model/json.ts';
+import { READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
 import { type Bytes, fromText, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';

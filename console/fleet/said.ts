@@ -1,5 +1,5 @@
 /** What checks and programs say, in one line for people. Their full words are shown beside it. */
-import type { FailedCheck } from '../../records/failure.ts';
+import type { FailedCheck } from '../../model/services/failure.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
 import type { Instance } from './instance.ts';

@@ -3,8 +3,8 @@
  * only the services anew that it concerns. Remembers for ten minutes what came and went.
  */
 import { computed, effect, signal, untracked } from '@preact/signals';
-import { FAILURES_PREFIX } from '../../records/failure.ts';
-import { OVERRIDES_PREFIX } from '../../records/override.ts';
+import { FAILURES_PREFIX } from '../../model/services/failure.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { setting } from '../parts/settings.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';

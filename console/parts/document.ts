@@ -5,7 +5,7 @@
 import { jsonLanguage } from '@codemirror/lang-json';
 import { yamlLanguage } from '@codemirror/lang-yaml';
 import type { SyntaxNode } from '@lezer/common';
-import { parseToml, TomlDate } from '../../formats/toml.ts';
+import { parseToml, TomlDate } from '../../lib/formats/toml.ts';
 import type { Format } from './format.ts';
 
 /** By their names, with those of the maps around them: `paths /refund`. */

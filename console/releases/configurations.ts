@@ -1,14 +1,14 @@
 /** The configurations with releases, and which release each program runs, as the store has them now. */
 import { computed } from '@preact/signals';
-import { PROGRAMS_PREFIX, type Refusal, readProgram } from '../../records/program.ts';
-import { canaryKey } from '../../records/publication.ts';
+import { PROGRAMS_PREFIX, type Refusal, readProgram } from '../../model/releases/program.ts';
+import { canaryKey } from '../../model/releases/publication.ts';
 import {
   type CanaryRecord,
   CONFIGURATIONS_PREFIX,
   type ConfigurationRecord,
   readCanary,
   readConfiguration,
-} from '../../records/release.ts';
+} from '../../model/releases/release.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';

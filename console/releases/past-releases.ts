@@ -1,6 +1,6 @@
 /** The releases of one configuration: who published each, when and why, and their values. */
-import { releaseKey } from '../../records/publication.ts';
-import { RELEASES_PREFIX, type ReleaseRecord, readRelease } from '../../records/release.ts';
+import { releaseKey } from '../../model/releases/publication.ts';
+import { RELEASES_PREFIX, type ReleaseRecord, readRelease } from '../../model/releases/release.ts';
 import { authorsOf } from '../store/author.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import { type Pair, pairOf, readPrefix, type WirePair } from '../store/keys.ts';

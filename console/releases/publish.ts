@@ -1,5 +1,5 @@
 /** Publishes releases with the same records and conditions as `rosterctl config publish`. */
-import { appliedWrites } from '../../records/applied.ts';
+import { appliedWrites } from '../../model/releases/applied.ts';
 import {
   type Condition,
   type Configuration,
@@ -11,7 +11,7 @@ import {
   type Publication,
   type RecordWrite,
   releaseKey,
-} from '../../records/publication.ts';
+} from '../../model/releases/publication.ts';
 import {
   type CanaryRecord,
   RELEASE_BYTES_MAX,
@@ -20,8 +20,8 @@ import {
   readCanary,
   readConfiguration,
   readRelease,
-} from '../../records/release.ts';
-import { recordedValues, valuesByKey, type Way, wayTo } from '../../records/released-values.ts';
+} from '../../model/releases/release.ts';
+import { recordedValues, valuesByKey, type Way, wayTo } from '../../model/releases/released-values.ts';
 import { ownName } from '../store/author.ts';
 import { type Bytes, fromText, prefixEnd, shown, toText } from '../store/bytes.ts';
 import { type Pair, pairOf, readAll, readKey, type WirePair } from '../store/keys.ts';

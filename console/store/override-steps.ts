@@ -1,5 +1,5 @@
 /** Changes what operators have decided for single instances. */
-import { OVERRIDES_PREFIX } from '../../records/override.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { type Bytes, fromText } from './bytes.ts';
 import { type Commands, deleteCommands, saveCommands } from './commands.ts';
 import { deleteKey, saveKey } from './keys.ts';

@@ -1,6 +1,6 @@
 /** What operators have decided for single instances. The registrator follows these keys, wherever the instance runs. */
 import { effect, signal } from '@preact/signals';
-import { OVERRIDES_PREFIX } from '../../records/override.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { type Author, authorsOf } from './author.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';

@@ -1,6 +1,6 @@
 /** The templates of all renderers, as `roster confd --publish` reports them. */
 import { computed } from '@preact/signals';
-import { PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../records/published.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { Mirror } from './mirror.ts';

@@ -7,7 +7,7 @@ import type { WatchItem } from '../../client/index.ts';
 import { RosterError } from '../../core/errors.ts';
 import { CHANGES_MAX } from '../../core/wire/history.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { backupFiles, backupPath } from '../../server/storage/snapshot/backup-folder.ts';
 import { type ArchivedChanges, archiveRecord, readArchiveFile } from '../../server/storage/snapshot/change-archive.ts';
 import type { Context } from '../context.ts';

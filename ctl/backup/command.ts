@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { goDurationMs } from '../../core/util/go-duration.ts';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { type FolderLock, lockFolder } from '../../server/storage/disk/folder-lock.ts';
 import { backupFiles, backupPath } from '../../server/storage/snapshot/backup-folder.ts';
 import { snapshotStatus } from '../../server/storage/snapshot/status.ts';

@@ -1,7 +1,7 @@
 /** config seal: texts that only programs with a key file can read. It needs no store. */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
-import { isSealed } from '../../records/sealed-text.ts';
+import { isSealed } from '../../model/config/sealed-text.ts';
 import { CommandError, type Context, Exit, type Io } from '../context.ts';
 import { readLimited } from '../limited-input.ts';
 import { askSecret } from '../prompt.ts';

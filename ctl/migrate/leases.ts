@@ -4,7 +4,7 @@
  */
 
 import { RosterError } from '../../core/errors.ts';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { patiently } from './patience.ts';
 import type { Side } from './side.ts';
 

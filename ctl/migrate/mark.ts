@@ -7,7 +7,7 @@ import type { RequestOp } from '../../client/index.ts';
 import { type ByteString, bytesEqual, fromByteString, toBase64 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { Compare, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest } from '../../core/wire/messages.ts';
-import { objectOf } from '../../records/json.ts';
+import { objectOf } from '../../model/json.ts';
 import { CommandError } from '../context.ts';
 import { shownKey } from '../state/change-text.ts';
 import { patiently } from './patience.ts';

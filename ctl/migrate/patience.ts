@@ -1,7 +1,7 @@
 /** Repeats calls while a store is unreachable, so that restarting a member does not end the migration. */
 
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 
 /** How long a store may be unreachable. */
 const PATIENCE_MS = 60_000;

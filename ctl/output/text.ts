@@ -1,7 +1,7 @@
 /** Formats ids, pairs and sizes as etcdctl does in its plain output. */
 
 import { fromByteString, toBase64, utf8ToText } from '../../core/util/bytes.ts';
-import { textToBytes } from '../../text/byte-text.ts';
+import { textToBytes } from '../../lib/text/byte-text.ts';
 
 export { humanBytes } from '../../core/util/human-bytes.ts';
 

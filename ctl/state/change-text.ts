@@ -3,7 +3,7 @@
  * with several lines, only the differing lines are shown.
  */
 import { utf8ToText } from '../../core/util/bytes.ts';
-import { byteStringToText } from '../../text/byte-text.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { goQuote } from '../go-text.ts';
 import { keyJson, shortHexId, valueJson } from '../output/text.ts';
 import type { Change } from './changes.ts';

@@ -4,7 +4,7 @@
  */
 import type { KeyValue } from '../../client/index.ts';
 import { type ByteString, toBase64, utf8ToText } from '../../core/util/bytes.ts';
-import { byteStringToText } from '../../text/byte-text.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { keyJson, shortHexId } from '../output/text.ts';
 
 export const VERSION = 1;

@@ -2,7 +2,7 @@
 import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { type KeyRange, type Page, pagesOf } from '../more/pages.ts';
+import { type KeyRange, type Page, pagesOf } from '../keys/pages.ts';
 
 /** `now` is the current revision. */
 export async function* explainedPages(

@@ -1,7 +1,7 @@
 /** The v2 commands for keys and directories: set, mk, mkdir, setdir, update, updatedir, get, ls, rm, rmdir. */
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { bytesToText } from '../../text/byte-text.ts';
+import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context.ts';
 import { parseInteger } from '../go-text.ts';
 import { expectText } from '../input.ts';

@@ -1,6 +1,6 @@
 /** The v2 commands cluster-health and member list, add, remove, update. */
 import type { Command } from 'commander';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { CommandError, type Context, PlainError } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { checkMovedMember, checkNewMember, initialCluster, listenUrls } from '../members.ts';

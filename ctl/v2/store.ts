@@ -7,7 +7,7 @@ import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { parseEndpoint } from '../../client/address.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { type Pem, pemOptions } from '../../host/pem.ts';
+import { type Pem, pemOptions } from '../../lib/host/pem.ts';
 import type { CommandError, Context } from '../context.ts';
 import { remedy } from '../hints.ts';
 import { Exit2, failure } from './exit.ts';

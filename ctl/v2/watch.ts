@@ -1,6 +1,6 @@
 /** The v2 commands watch and exec-watch: print one change or all further ones, or run a command for each. */
 import type { Command } from 'commander';
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { runForChange } from '../child.ts';
 import { CommandError, type Context } from '../context.ts';
 import { parseInteger } from '../go-text.ts';

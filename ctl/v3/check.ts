@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { textToBytes } from '../../text/byte-text.ts';
+import { textToBytes } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { takesBytes } from '../input.ts';

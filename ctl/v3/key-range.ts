@@ -1,7 +1,7 @@
 /** The key range of a command: KEY, KEY END, --prefix, --from-key. Shared by get, del and watch. */
 import { prefixRange } from '../../client/key.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { textToByteString, textToBytes } from '../../text/byte-text.ts';
+import { textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { CommandError, Exit } from '../context.ts';
 
 export interface RangeFlags {

@@ -10,8 +10,8 @@ import {
   LeaseRevokeResponse,
   LeaseTimeToLiveResponse,
 } from '../../core/wire/messages.ts';
-import { sleep } from '../../host/wait.ts';
-import { byteStringToText } from '../../text/byte-text.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { parseInteger } from '../go-text.ts';
 import { fieldLine, headerLines, keyLine } from '../output/fields.ts';

@@ -1,5 +1,5 @@
 /** Load generation: the pace of requests, and statistics of their latency. */
-import { sleep } from '../../host/wait.ts';
+import { sleep } from '../../lib/host/wait.ts';
 
 /** A fixed rate of requests for a fixed time, shared by all callers. A caller that falls behind need not catch up. */
 export class Pace {

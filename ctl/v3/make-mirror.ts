@@ -9,7 +9,7 @@ import { rosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { EventType, PutRequest } from '../../core/wire/messages.ts';
-import { textToByteString } from '../../text/byte-text.ts';
+import { textToByteString } from '../../lib/text/byte-text.ts';
 import { onByDefault } from '../arguments.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { credentialsOf } from '../credentials.ts';

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { defaults } from '../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from '../../core/wire/messages.ts';
 import type { Decoded } from '../../core/wire/schema.ts';
-import { textToByteString, textToBytes } from '../../text/byte-text.ts';
+import { textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { CommandError, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { keyRange, type RangeFlags } from './key-range.ts';

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { rpcs } from '../../core/rpc/table.ts';
 import { prefixEnd } from '../../core/util/bytes.ts';
 import { AuthRoleGetResponse, type Permission, PermissionType } from '../../core/wire/messages.ts';
-import { byteStringToText, textToByteString } from '../../text/byte-text.ts';
+import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { takesBytes } from '../input.ts';

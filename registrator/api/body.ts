@@ -1,8 +1,8 @@
 /** Reads JSON bodies of a limited size. */
 import type { Context, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
-import { parseJson } from '../../formats/json.ts';
-import { messageOf } from '../../host/log.ts';
+import { parseJson } from '../../lib/formats/json.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import { Refusal } from './refusal.ts';
 
 /** Limit on the body of a request. */

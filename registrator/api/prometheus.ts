@@ -4,7 +4,7 @@
  */
 import { Hono } from 'hono';
 import type { Instance } from '../../client/discovery/instance.ts';
-import type { Catalog } from '../dns/catalog.ts';
+import type { Catalog } from '../catalog/catalog.ts';
 import { formatPlace } from '../service.ts';
 
 /** Limit on the wait for the first list of services, in milliseconds. */

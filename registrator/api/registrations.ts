@@ -3,7 +3,7 @@
  * registered again when the agent restarts.
  */
 
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { fullName } from '../desired.ts';
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import type { Service } from '../service.ts';

@@ -1,6 +1,6 @@
 /** A check of a registered service together with its last result, which callers of the API can read. */
 
-import { messageOf } from '../../host/log.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import { type Check, CheckWarning, Verdict } from '../health/check.ts';
 import type { Heartbeats } from '../health/heartbeats.ts';
 

@@ -1,6 +1,6 @@
 /** Shared by the commands: the environment that callers and tests can replace, and usage errors. */
 import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
-import { type Logger, silentLogger } from '../../host/log.ts';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import type { ServiceChange } from '../service.ts';
 
 export { UsageError } from '../../core/util/usage-error.ts';

@@ -1,6 +1,6 @@
 /** What `--once` needs for its exit status: whether every service that it found is registered. */
 import { readdirSync } from 'node:fs';
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { fullName } from '../desired.ts';
 import { UNPLACED } from '../docker/mistakes.ts';
 import type { Service } from '../service.ts';

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../client/client.ts';
 import { type Credentials, currentPassword } from '../../client/login.ts';
-import { pemOptions } from '../../host/pem.ts';
+import { pemOptions } from '../../lib/host/pem.ts';
 import { EtcdRegistry } from '../write/etcd-registry.ts';
 import { RedisRegistry } from '../write/redis-registry.ts';
 import type { Registry } from '../write/registry.ts';

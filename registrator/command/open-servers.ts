@@ -2,7 +2,7 @@
 import { Hono } from 'hono';
 import type { Client } from '../../client/client.ts';
 import type { Credentials } from '../../client/login.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { type AgentOptions, ownAddress, type RunningAgent } from '../agent.ts';
 import { prometheusTargets } from '../api/prometheus.ts';
 import { serveApi } from '../api/serve.ts';
@@ -14,7 +14,7 @@ import { externalRoutes } from '../consul/external.ts';
 import { type OpenedKv, openKv } from '../consul/kv/open.ts';
 import { leaderCheck } from '../consul/quorum.ts';
 import { Waits } from '../consul/waits.ts';
-import { Catalog, type CatalogStore } from '../dns/catalog.ts';
+import { Catalog, type CatalogStore } from '../catalog/catalog.ts';
 import { QueryCounts } from '../dns/query-counts.ts';
 import { serveDns } from '../dns/server.ts';
 import { Zone } from '../dns/zone.ts';

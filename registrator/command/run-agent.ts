@@ -4,10 +4,10 @@
  */
 import { type Command, Option } from 'commander';
 import { RosterError } from '../../core/errors.ts';
-import { EngineError } from '../../host/docker/engine.ts';
-import { type LocatedEngine, locateEngine } from '../../host/docker/locate.ts';
-import type { Logger } from '../../host/log.ts';
-import { aborted } from '../../host/wait.ts';
+import { EngineError } from '../../lib/host/docker/engine.ts';
+import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { aborted } from '../../lib/host/wait.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent.ts';
 import { type ContainerFilter, parseFilter } from '../docker/filter.ts';

@@ -1,6 +1,6 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import type { Command } from 'commander';
-import { freePort } from '../../host/free-port.ts';
+import { freePort } from '../../lib/host/free-port.ts';
 import { type ExecOptions, runExec } from '../exec/exec.ts';
 import { type CliContext, type Environment, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';

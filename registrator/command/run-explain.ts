@@ -1,6 +1,6 @@
 /** `roster registrator explain CONTAINER`: inspects the container once and applies the agent's flags to it. */
 
-import { DockerEngine, EngineError, engineAddress } from '../../host/docker/engine.ts';
+import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
 import { containerOptions } from '../agent.ts';
 import { networkPeer } from '../docker/reach.ts';
 import { containerScript } from '../docker/script.ts';

@@ -1,5 +1,5 @@
 /** The certificates of the API and of the xDS server. */
-import { messageOf } from '../../host/log.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import { readTls, type TlsFiles } from '../operate/certificate.ts';
 import { UsageError } from './context.ts';
 

@@ -1,6 +1,6 @@
 /** Handles SIGTERM and SIGINT, for the agent and for commands that end by themselves. */
 
-import { exitCodeOf, onStopRequest, SAME_REQUEST_MS, type Signals } from '../../host/stop-requests.ts';
+import { exitCodeOf, onStopRequest, SAME_REQUEST_MS, type Signals } from '../../lib/host/stop-requests.ts';
 
 export type { Signals };
 

@@ -1,6 +1,6 @@
 /** Shows the services of all hosts in the JSON forms of Consul's catalog and health endpoints. */
 import { type HostCheck, weightOf } from '../../client/discovery/instance.ts';
-import type { Listed } from '../dns/catalog.ts';
+import type { Listed } from '../catalog/catalog.ts';
 import { DATACENTER, hostCheckView, nodeId, taggedView } from './views.ts';
 
 export interface CheckView {

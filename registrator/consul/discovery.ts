@@ -4,7 +4,7 @@
  */
 import { type Context, Hono } from 'hono';
 import { Refusal } from '../api/refusal.ts';
-import type { Catalog, Listed } from '../dns/catalog.ts';
+import type { Catalog, Listed } from '../catalog/catalog.ts';
 import {
   type CheckView,
   catalogView,

@@ -3,7 +3,7 @@
  * have Consul's texts: the furthest position that the parser has reached, and what it expected there.
  */
 import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
-import { unquoteString } from '../../go-template/literals.ts';
+import { unquoteString } from '../../lib/go-template/literals.ts';
 
 export type Operator = 'Equal' | 'In' | 'Is Empty' | 'Matches';
 

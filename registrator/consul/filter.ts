@@ -2,7 +2,7 @@
  * Selects entries by a filter expression. Selectors are the fields of the JSON that the route answers with, and
  * {@link Fields} says which of them Consul knows. An entry may leave out fields that are empty.
  */
-import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../go-template/pattern.ts';
+import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../lib/go-template/pattern.ts';
 import { type Comparison, type Expression, FilterError, type Operator, parseFilter } from './filter-syntax.ts';
 import { goBoolean } from './go-boolean.ts';
 

@@ -3,8 +3,8 @@
  * An index can be higher than the last change, but is never lower.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { onAbort, sleep } from '../../host/wait.ts';
-import type { Catalog, Listed } from '../dns/catalog.ts';
+import { onAbort, sleep } from '../../lib/host/wait.ts';
+import type { Catalog, Listed } from '../catalog/catalog.ts';
 
 /** What a query reads. Names of services contain no slash. */
 export type Topic = `service/${string}` | 'registrations' | 'everything';

@@ -14,7 +14,7 @@ import type { Instance } from '../../client/discovery/instance.ts';
 import { PROTOCOLS } from '../service.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { reverseHex } from './address-hex.ts';
-import type { Catalog } from './catalog.ts';
+import type { Catalog } from '../catalog/catalog.ts';
 import { encodeRecord, RecordCache, TTL_SECONDS } from './records.ts';
 
 export type Rcode = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL';

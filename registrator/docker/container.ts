@@ -3,9 +3,9 @@
  * signals and crashes, which decide how long the services stay registered.
  */
 
-import { type ContainerInspect, EngineError } from '../../host/docker/engine.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
+import { type ContainerInspect, EngineError } from '../../lib/host/docker/engine.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { Service, ServiceState } from '../service.ts';
 import { networkPeer } from './reach.ts';
 import { containerName, containerState } from './services.ts';

@@ -1,7 +1,7 @@
 /** Logs once, until it changes, why ports of containers and Swarm services are left out by mistake or by address rules. */
 
-import type { ContainerInspect } from '../../host/docker/engine.ts';
-import type { Logger } from '../../host/log.ts';
+import type { ContainerInspect } from '../../lib/host/docker/engine.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { containerName, type PortAccount } from './services.ts';
 
 /** The message for a port without an address. It can be meant so: the rules may be for other containers. */

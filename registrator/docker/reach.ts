@@ -2,7 +2,7 @@
  * Finds the addresses at which the ports of a container can be reached, on the host and in the container's networks.
  */
 import { isIPv6 } from 'node:net';
-import type { ContainerInspect } from '../../host/docker/engine.ts';
+import type { ContainerInspect } from '../../lib/host/docker/engine.ts';
 import type { Place, Reach } from '../address/rules.ts';
 import { namedPorts } from '../metadata/settings.ts';
 import { PROTOCOLS, type Protocol } from '../service.ts';

@@ -1,7 +1,7 @@
 /** Runs the shell scripts of health checks inside containers. */
 
-import { type DockerEngine, EngineError } from '../../host/docker/engine.ts';
-import { sleep } from '../../host/wait.ts';
+import { type DockerEngine, EngineError } from '../../lib/host/docker/engine.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import type { ScriptProbe } from '../metadata/checks.ts';
 
 /** Prints the shell's process id, which the script keeps. The engine only knows the id outside of the container. */

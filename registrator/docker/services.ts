@@ -3,8 +3,8 @@
  * out. The agent registers the result, and `explain` prints it.
  */
 
-import type { ContainerInspect } from '../../host/docker/engine.ts';
-import { READS_MAX, readKeyFault } from '../../records/reads.ts';
+import type { ContainerInspect } from '../../lib/host/docker/engine.ts';
+import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import type { HostAddress } from '../address/host.ts';
 import { namedRules, noPlaceReason } from '../address/no-place.ts';
 import {

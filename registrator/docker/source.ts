@@ -11,9 +11,9 @@ import {
   type EngineAddress,
   EngineError,
   type EngineEvent,
-} from '../../host/docker/engine.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
+} from '../../lib/host/docker/engine.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { CheckContext } from '../health/definition.ts';
 import type { Service, ServiceState } from '../service.ts';
 import type { Sink, Source } from '../source.ts';

@@ -3,9 +3,9 @@
  * before a stop signal is passed on, and removed when the command ends. It can be process 1 of a container.
  */
 import { basename } from 'node:path';
-import type { Logger } from '../../host/log.ts';
-import { collectOrphans } from '../../host/orphans.ts';
-import { sleep } from '../../host/wait.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { collectOrphans } from '../../lib/host/orphans.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../agent.ts';
 import { anyAddress } from '../health/forbidden.ts';
 import { tcpProbe } from '../health/probes.ts';

@@ -4,9 +4,9 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { signalGroup } from '../../host/signal-group.ts';
-import { sleep } from '../../host/wait.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { signalGroup } from '../../lib/host/signal-group.ts';
+import { sleep } from '../../lib/host/wait.ts';
 
 /** Milliseconds between SIGTERM and SIGKILL for processes that still run when the command has ended. */
 export const LEFTOVER_GRACE_MS = 5_000;

@@ -3,9 +3,9 @@
  * step.
  */
 
-import type { Logger } from '../../host/log.ts';
-import { StopRequests } from '../../host/stop-requests.ts';
-import { sleep } from '../../host/wait.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { StopRequests } from '../../lib/host/stop-requests.ts';
+import { sleep } from '../../lib/host/wait.ts';
 
 export interface StopParts {
   signal: (name: NodeJS.Signals) => void;

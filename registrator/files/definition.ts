@@ -6,7 +6,7 @@
 import { isIP } from 'node:net';
 import { z } from 'zod';
 import { isInstanceAddress } from '../../client/discovery/instance.ts';
-import { READS_MAX, readKeyFault } from '../../records/reads.ts';
+import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import { withPort } from '../address/tagged.ts';
 import { parseStatuses } from '../health/statuses.ts';
 import { durationMs } from '../metadata/duration.ts';

@@ -1,9 +1,9 @@
 /** Parses definition files in TOML, YAML and JSON, and finds the services in them. */
-import { FormatError } from '../../formats/format-error.ts';
-import { formatOf } from '../../formats/format-of.ts';
-import { parseJson } from '../../formats/json.ts';
-import { parseToml } from '../../formats/toml.ts';
-import { parseYaml } from '../../formats/yaml.ts';
+import { FormatError } from '../../lib/formats/format-error.ts';
+import { formatOf } from '../../lib/formats/format-of.ts';
+import { parseJson } from '../../lib/formats/json.ts';
+import { parseToml } from '../../lib/formats/toml.ts';
+import { parseYaml } from '../../lib/formats/yaml.ts';
 import { DefinitionError, readService, type ServiceDefinition } from './definition.ts';
 
 /** Limit on the services in one file. */

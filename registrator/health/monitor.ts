@@ -2,7 +2,7 @@
  * Runs the health checks of all services and derives the state of each service from them. When a source reports again,
  * unchanged checks keep running and keep their results.
  */
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 import type { Sink } from '../source.ts';
 import type { Check, Health } from './check.ts';

@@ -5,7 +5,7 @@ import { request as httpsRequest } from 'node:https';
 import { connect, isIP, isIPv6 } from 'node:net';
 import { connect as tlsConnect } from 'node:tls';
 import { Channel } from '../../client/grpc/channel.ts';
-import { signalGroup } from '../../host/signal-group.ts';
+import { signalGroup } from '../../lib/host/signal-group.ts';
 import { CheckWarning, type Probe } from './check.ts';
 import type { Resolver } from './forbidden.ts';
 import { STATUSES_DEFAULT, type StatusRanges, statusesText } from './statuses.ts';

@@ -3,7 +3,7 @@
  * checks or something that all of them use is probably broken, and clients are better off with the instances that
  * worked last than with none.
  */
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 
 export class WithdrawalGuard {

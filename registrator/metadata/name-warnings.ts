@@ -1,6 +1,6 @@
 /** Warns of names that stop a proxy's configuration from loading, wherever a template puts them. */
-import { invisibleCharacters } from '../../formats/invisible.ts';
-import type { Logger } from '../../host/log.ts';
+import { invisibleCharacters } from '../../lib/formats/invisible.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 
 /** What HAProxy accepts as the name of a server, and `@` and brackets, which the agent puts between an id and an address. */

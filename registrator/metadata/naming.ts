@@ -1,7 +1,7 @@
 /** Derives the name, id, tags and attributes of a port from its settings. Invalid settings are errors. */
 
-import { dataTemplate } from '../../go-template/data-template.ts';
-import { GoTemplateError } from '../../go-template/errors.ts';
+import { dataTemplate } from '../../lib/go-template/data-template.ts';
+import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { defaultId, type Protocol } from '../service.ts';
 import { isOn, type Settings, splitList } from './settings.ts';
 import { nameFault, trimmed } from './text.ts';

@@ -1,7 +1,7 @@
 /** The certificate of a listener, from files. Replaced files are used without a restart. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type Server } from 'node:tls';
-import { type Logger, messageOf } from '../../host/log.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
 
 /** Interval at which the files are read again, in milliseconds. */
 const REREAD_MS = 10_000;

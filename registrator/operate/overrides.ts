@@ -8,9 +8,9 @@ import type { KeyCalls } from '../../client/key-calls.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import type { Logger } from '../../host/log.ts';
-import { sleep } from '../../host/wait.ts';
-import { OVERRIDES_PREFIX } from '../../records/override.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import type { RunningAgent } from '../agent.ts';
 import type { Override } from '../desired.ts';
 

@@ -1,5 +1,5 @@
 /** `--dry-run`: compares the keys that the agent would write with those in the store. Writes nothing. */
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Entry } from '../write/entries.ts';
 import type { Layout } from '../write/layouts.ts';
 import { type LeaseFacts, planWrites } from '../write/plan.ts';

@@ -6,8 +6,8 @@ import { createServer as createSecureServer, type Server } from 'node:https';
 import { connect } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import type { Hono } from 'hono';
-import { refuseForeignPages } from '../../host/foreign-pages.ts';
-import { type Logger, silentLogger } from '../../host/log.ts';
+import { refuseForeignPages } from '../../lib/host/foreign-pages.ts';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { followTls, readTls, type TlsFiles } from './certificate.ts';
 
 /** A TCP address, or the path of a unix socket. */

@@ -1,5 +1,5 @@
 /** Reports services that went up, moved or went down, after the store has acknowledged the change. */
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { formatPlace, type Service, type ServiceChange } from '../service.ts';
 import type { Entry } from './entries.ts';
 import type { StoredPair } from './plan.ts';

@@ -1,5 +1,5 @@
 /** Combines the keys of all services in all layouts. */
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 import type { Layout, Pair } from './layouts.ts';
 import { LayoutError } from './template-layout.ts';

@@ -3,7 +3,7 @@
  * are limited, because the store removes all of them at once when it expires.
  */
 import type { KeepLeaseOptions, KeptLease } from '../../client/api.ts';
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Registry } from './registry.ts';
 
 /** The limit of kube-apiserver: with more keys, etcd stalls when the lease ends. */

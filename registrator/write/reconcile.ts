@@ -5,8 +5,8 @@
  */
 import type { CallOptions } from '../../client/api.ts';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../host/log.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { ServiceChange } from '../service.ts';
 import { Announcer } from './announcer.ts';
 import type { Entry } from './entries.ts';

@@ -4,9 +4,9 @@
  */
 import type { CallOptions } from '../../client/api.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { type Logger, silentLogger } from '../../host/log.ts';
-import { FAILURES_PREFIX } from '../../records/failure.ts';
-import { READS_PREFIX } from '../../records/reads.ts';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
+import { FAILURES_PREFIX } from '../../model/services/failure.ts';
+import { READS_PREFIX } from '../../model/services/reads.ts';
 import type { Leases } from './leases.ts';
 import { planWrites, type StoredPair } from './plan.ts';
 import { refusalText } from './refusal.ts';

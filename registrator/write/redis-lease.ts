@@ -2,7 +2,7 @@
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../client/api.ts';
 import { checkedSignal } from '../../client/checked-signal.ts';
 import { RosterError, rosterError } from '../../core/errors.ts';
-import { SleepAwareClock } from '../../host/sleep-aware-clock.ts';
+import { SleepAwareClock } from '../../lib/host/sleep-aware-clock.ts';
 
 const RENEWALS_PER_TTL = 3;
 /** Longest pause before a failed renewal is repeated. */

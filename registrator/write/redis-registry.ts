@@ -8,8 +8,8 @@ import { randomBytes } from 'node:crypto';
 import type { Redis } from 'ioredis';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../client/api.ts';
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../core/errors.ts';
-import { messageOf } from '../../host/log.ts';
-import { onAbort } from '../../host/wait.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { onAbort } from '../../lib/host/wait.ts';
 import { RedisLease } from './redis-lease.ts';
 import type { Registry, StoredKey, Write } from './registry.ts';
 

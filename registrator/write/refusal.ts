@@ -1,6 +1,6 @@
 /** Explains errors of the store to the operator of an agent. */
 import { RosterError } from '../../core/errors.ts';
-import { messageOf } from '../../host/log.ts';
+import { messageOf } from '../../lib/host/log.ts';
 
 /** Returns the reason of a failed call, with advice if there is any. */
 export function refusalText(error: unknown): string {

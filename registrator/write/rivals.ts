@@ -4,7 +4,7 @@
  */
 import type { CallOptions } from '../../client/api.ts';
 import { RosterError } from '../../core/errors.ts';
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Registry } from './registry.ts';
 
 /** Limit on the leases that are watched. One is enough to notice another agent. */

@@ -3,7 +3,7 @@
  * previous run. Only reads from the store.
  */
 import type { CallOptions } from '../../client/api.ts';
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { isIdOfHost } from '../service.ts';
 import type { Layout } from './layouts.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';

@@ -1,6 +1,6 @@
 /** The layout `template`: Go templates for key and value, with the fields of the `json` layout. */
-import { dataTemplate } from '../../go-template/data-template.ts';
-import { GoTemplateError } from '../../go-template/errors.ts';
+import { dataTemplate } from '../../lib/go-template/data-template.ts';
+import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { formatPlace, type Service } from '../service.ts';
 import type { Layout } from './layouts.ts';
 

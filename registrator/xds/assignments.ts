@@ -4,7 +4,7 @@
  */
 import type { Instance } from '../../client/discovery/instance.ts';
 import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
-import type { Catalog } from '../dns/catalog.ts';
+import type { Catalog } from '../catalog/catalog.ts';
 import { localities } from './localities.ts';
 import type { Any } from './messages.ts';
 import { endpoints } from './resources.ts';

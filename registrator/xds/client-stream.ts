@@ -3,8 +3,8 @@
  * type before it gets the next one. So a slow client gets the newest endpoints later, and nothing is queued for it.
  */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import type { Responder, StreamHandler } from '../../grpc/call/service.ts';
-import type { Logger } from '../../host/log.ts';
+import type { Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import type { Assignments } from './assignments.ts';
 import {
   type Any,

@@ -3,8 +3,8 @@
  * correspond to flags. Returns flag names and texts, which the flag table interprets.
  */
 import { similarNames } from '../../core/util/similar-names.ts';
-import { FormatError } from '../../formats/format-error.ts';
-import { parseYaml, type YamlDocument } from '../../formats/yaml.ts';
+import { FormatError } from '../../lib/formats/format-error.ts';
+import { parseYaml, type YamlDocument } from '../../lib/formats/yaml.ts';
 import { UsageError } from './flag-table.ts';
 
 export interface FileSetting {

@@ -4,7 +4,7 @@
  * themselves and keep their watches when a token expires, so this applies only to the console.
  */
 import { type RosterError, rosterError } from '../../core/errors.ts';
-import type { CallContext, Method, Responder, StreamHandler } from '../../grpc/call/service.ts';
+import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
 

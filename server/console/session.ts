@@ -9,7 +9,7 @@ import { getCookie } from 'hono/cookie';
 import { EVERYTHING, type Permit } from '../../core/auth/permit.ts';
 import type { KeyRange } from '../../core/auth/ranges.ts';
 import { fromByteString, toBase64 } from '../../core/util/bytes.ts';
-import { NAME_KEY, NAME_MAX } from '../../records/name.ts';
+import { NAME_KEY, NAME_MAX } from '../../model/store-name.ts';
 import { isSecure } from '../api/http/access-control.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { connectionOf } from './guards.ts';

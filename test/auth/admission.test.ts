@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { defaults } from '../../core/wire/binary.ts';
-import { type CallContext, unary } from '../../grpc/call/service.ts';
+import { type CallContext, unary } from '../../lib/grpc/call/service.ts';
 import { guarded } from '../../server/api/rpc/guard.ts';
 import type { Tokens } from '../../server/api/security/tokens.ts';
 import { bytes, codeOf, putRequest, rangeRequest } from '../apply/harness.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../core/errors.ts';
-import { REQUESTS_WAITING_PAUSE, RequestGate } from '../../grpc/call/request-gate.ts';
-import type { CheckDone } from '../../grpc/call/service.ts';
+import { REQUESTS_WAITING_PAUSE, RequestGate } from '../../lib/grpc/call/request-gate.ts';
+import type { CheckDone } from '../../lib/grpc/call/service.ts';
 import { CHECKS_WAITING_MAX, CheckedStream } from '../../server/api/rpc/checked-stream.ts';
 import { Stream } from '../rpc/rig.ts';
 

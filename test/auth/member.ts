@@ -7,7 +7,7 @@ import pino from 'pino';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../core/wire/json.ts';
 import type * as m from '../../core/wire/messages.ts';
-import type { Method } from '../../grpc/call/service.ts';
+import type { Method } from '../../lib/grpc/call/service.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { type RunningServer, startServer } from '../../server/programs/serve/serve.ts';
 import { Rig } from '../rpc/rig.ts';

@@ -8,7 +8,7 @@ import { LISTING_ATTEMPTS_MAX } from '../../client/key-calls.ts';
 import { KEPT_LEASES_MAX, LeaseKeeper } from '../../client/lease-keeper.ts';
 import { WATCHES_MAX } from '../../client/watch-hub.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { Backoff, sleep } from '../../host/wait.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { slowLine } from '../support/slow-line.ts';
 
 const identity = (bytes: Buffer): Buffer => bytes;

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { readPasswordFile, readTlsFiles } from '../../client/index.ts';
-import * as hostFiles from '../../host/credential-files.ts';
-import { locateEngine } from '../../host/docker/locate.ts';
+import * as hostFiles from '../../lib/host/credential-files.ts';
+import { locateEngine } from '../../lib/host/docker/locate.ts';
 import { pem } from '../peer-transport/certificates.ts';
 
 let directory: string;

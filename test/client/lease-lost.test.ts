@@ -4,7 +4,7 @@ import { lostOr } from '../../client/checked-signal.ts';
 import { EndpointSet } from '../../client/endpoint-set.ts';
 import { acquireLock, Client, campaign } from '../../client/index.ts';
 import { LeaseKeeper } from '../../client/lease-keeper.ts';
-import { SleepAwareClock } from '../../host/sleep-aware-clock.ts';
+import { SleepAwareClock } from '../../lib/host/sleep-aware-clock.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { type SlowLine, slowLine } from '../support/slow-line.ts';
 

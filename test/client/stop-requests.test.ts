@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { expect, it } from 'vitest';
-import { exitCodeOf, onStopRequest, SAME_REQUEST_MS, StopRequests, stopSignals } from '../../host/stop-requests.ts';
+import { exitCodeOf, onStopRequest, SAME_REQUEST_MS, StopRequests, stopSignals } from '../../lib/host/stop-requests.ts';
 
 it('counts a repeated signal once, and another one or a later one as a new request', () => {
   const requests = new StopRequests();

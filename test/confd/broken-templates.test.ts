@@ -3,9 +3,9 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { AcceptedTemplates } from '../../confd/render/accepted-templates.ts';
-import type { Logger } from '../../host/log.ts';
-import { silentLogger } from '../../host/log.ts';
-import type { PublishedTemplate } from '../../records/published.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import { Workshop } from './workshop.ts';
 
 const LIST = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';

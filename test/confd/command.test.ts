@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/client.ts';
 import { type ConfdIo, runConfd } from '../../confd/program/cli.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { startDns } from '../support/dns.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { Authority, hasOpenssl } from '../tls/authority.ts';

@@ -16,7 +16,7 @@ import { unifiedDiff } from '../../confd/targets/diff.ts';
 import { STALE_STAGE_MS, StaleStages } from '../../confd/targets/stale-stages.ts';
 import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../confd/targets/target.ts';
 import { TemplateCache } from '../../confd/templates/template-cache.ts';
-import { OUTPUT_BYTES_MAX, runCommand } from '../../host/command.ts';
+import { OUTPUT_BYTES_MAX, runCommand } from '../../lib/host/command.ts';
 
 let folder: string;
 beforeEach(async () => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { BadPatternError, compileGlob, GLOB_CACHE_MAX } from '../../text/glob.ts';
+import { BadPatternError, compileGlob, GLOB_CACHE_MAX } from '../../lib/text/glob.ts';
 import { runs } from '../support/tier.ts';
 
 /** Pattern, text, and whether Go's path.Match accepts them. */

@@ -4,9 +4,9 @@ import { DependencyIndex } from '../../confd/keys/dependency-index.ts';
 import { type Change, isCleanKey, KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
 import { effectivePrefix, inScope, mergeScopes, normalPath, rangesWith } from '../../confd/keys/scope.ts';
-import { textToBytes } from '../../text/byte-text.ts';
-import { compileGlob } from '../../text/glob.ts';
-import { cleanPath, compareText, sortText } from '../../text/go-path.ts';
+import { textToBytes } from '../../lib/text/byte-text.ts';
+import { compileGlob } from '../../lib/text/glob.ts';
+import { cleanPath, compareText, sortText } from '../../lib/text/go-path.ts';
 import { runs } from '../support/tier.ts';
 
 const segment = fc.constantFrom('a', 'b', 'ab', 'a-b', 'a.b', '__proto__', 'constructor', 'é');

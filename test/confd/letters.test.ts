@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
 import { compileTemplate } from '../../confd/templates/template-engine.ts';
-import { bytesToText } from '../../text/byte-text.ts';
+import { bytesToText } from '../../lib/text/byte-text.ts';
 
 /** Calls with the value of the key /a, the value, and what Go 1.26 prints. JavaScript's own functions differ in all of them. */
 const cases: readonly (readonly [string, string, string])[] = [

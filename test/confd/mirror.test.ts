@@ -3,7 +3,7 @@ import { Client } from '../../client/client.ts';
 import type { Change } from '../../confd/keys/key-tree.ts';
 import { LIST_PAGE_KEYS, Mirror } from '../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { type StallingClient, stalling } from './stalling-client.ts';
 

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type ConfdIo, runConfd } from '../../confd/program/cli.ts';
 import { Monitor, type StatusReport } from '../../confd/program/monitor.ts';
 import { statusTable } from '../../confd/program/status-command.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { Actor } from '../e2e/road/stage.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';

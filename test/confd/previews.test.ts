@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { runConfd } from '../../confd/program/cli.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 
 /** The configuration of a server, read on a laptop that has nothing of what only writing needs. */
 it('previews work without users, folders, programs, sockets and certificates of the server', async () => {

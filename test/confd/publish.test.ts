@@ -7,7 +7,7 @@ import { type ConfdIo, runConfd } from '../../confd/program/cli.ts';
 import { Publisher } from '../../confd/program/publisher.ts';
 import { keptOutput } from '../../confd/targets/target-history.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { OUTPUT_BYTES_MAX, PUBLISHED_PREFIX, type PublishedTemplate } from '../../records/published.ts';
+import { OUTPUT_BYTES_MAX, PUBLISHED_PREFIX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { recordingLog, startStore } from '../registrator/store.ts';
 import { Workshop } from './workshop.ts';

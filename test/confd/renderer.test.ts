@@ -7,7 +7,7 @@ import { Client } from '../../client/client.ts';
 import { CHANGED_KEYS_MAX, type FailureEvent, type ReloadEvent, type RenderEvent } from '../../confd/events.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { runs } from '../support/tier.ts';
 import { type StallingClient, stalling } from './stalling-client.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { SecretKeys } from '../../client/sealed/secret-keys.ts';
 import { runConfd } from '../../confd/program/cli.ts';
-import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../records/published.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { SPRING } from '../support/spring-values.ts';
 import { Workshop } from './workshop.ts';

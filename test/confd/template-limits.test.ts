@@ -3,7 +3,7 @@ import { KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
 import { chooseEngine } from '../../confd/templates/engine-choice.ts';
 import { Template, TemplateError } from '../../confd/templates/handlebars.ts';
-import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../go-template/budget.ts';
+import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../lib/go-template/budget.ts';
 import { TIER } from '../support/tier.ts';
 
 function render(text: string, servers = 0): string {

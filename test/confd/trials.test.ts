@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { runConfd } from '../../confd/program/cli.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../records/published.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { Workshop } from './workshop.ts';
 

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
 import { Client } from '../../client/client.ts';
 import type { FailureEvent, ReloadEvent, RenderEvent } from '../../confd/events.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KeySource, OpenKeys } from '../../confd/keys/key-source.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 
 /** A backend with content of the test's own. */
 export interface KeyPlace {

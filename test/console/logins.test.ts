@@ -1,7 +1,7 @@
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import type { StreamMethod } from '../../grpc/call/service.ts';
+import type { StreamMethod } from '../../lib/grpc/call/service.ts';
 import { SimpleTokens } from '../../server/api/security/simple-tokens.ts';
 import { Logins } from '../../server/console/logins.ts';
 import { TestMember } from '../auth/member.ts';

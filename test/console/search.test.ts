@@ -1,8 +1,8 @@
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { rpcs } from '../../core/rpc/table.ts';
-import { OwnRpcs } from '../../grpc/call/own-rpcs.ts';
-import { stream } from '../../grpc/call/service.ts';
+import { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
+import { stream } from '../../lib/grpc/call/service.ts';
 import { EXPRESSION_SEARCHES_MAX } from '../../server/console/expressions.ts';
 import { mountSearch } from '../../server/console/search.ts';
 import { TestMember } from '../auth/member.ts';

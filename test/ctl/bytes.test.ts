@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
 import { exactInput } from '../../ctl/input.ts';
 import { run } from '../../ctl/run.ts';
-import { bytesToText } from '../../text/byte-text.ts';
+import { bytesToText } from '../../lib/text/byte-text.ts';
 import { type RunningRoster, rosterctlMain, startRoster } from '../support/roster.ts';
 import { runs } from '../support/tier.ts';
 

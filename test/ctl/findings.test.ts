@@ -3,8 +3,8 @@ import { GrpcStatus, otherError, type RosterError, rosterError } from '../../cor
 import { defaults } from '../../core/wire/binary.ts';
 import { AlarmType, Member, StatusResponse } from '../../core/wire/messages.ts';
 import { remedy } from '../../ctl/hints.ts';
-import { type Examined, findings } from '../../ctl/more/findings.ts';
-import { readProblems } from '../../ctl/more/problems.ts';
+import { type Examined, findings } from '../../ctl/diagnose/findings.ts';
+import { readProblems } from '../../ctl/diagnose/problems.ts';
 
 /** The findings of doctor for states that a test cannot produce with a real cluster. */
 

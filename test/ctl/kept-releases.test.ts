@@ -8,8 +8,8 @@ import {
   newCanary,
   newRelease,
   type Publication,
-} from '../../records/publication.ts';
-import { RELEASES_KEPT, RELEASES_PREFIX, type ReleaseRecord } from '../../records/release.ts';
+} from '../../model/releases/publication.ts';
+import { RELEASES_KEPT, RELEASES_PREFIX, type ReleaseRecord } from '../../model/releases/release.ts';
 
 const PREFIX = '/config/web/';
 const release: ReleaseRecord = { message: '', by: '', at: '', on: 0, values: {} };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import type { ReleaseRecord } from '../../records/release.ts';
-import { drifted, recordedValues, valuesByKey, wayTo } from '../../records/released-values.ts';
+import type { ReleaseRecord } from '../../model/releases/release.ts';
+import { drifted, recordedValues, valuesByKey, wayTo } from '../../model/releases/released-values.ts';
 
 const record = (values: ReleaseRecord['values']): ReleaseRecord => ({ message: '', by: '', at: '', on: 0, values });
 const isSame = (a: string | undefined, b: string | undefined) => a === b;

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { textHelpers } from '../../confd/templates/text-helpers.ts';
 import { utilityHelpers } from '../../confd/templates/utility-helpers.ts';
-import { confdFunctions } from '../../go-template/confd-functions.ts';
-import { utilityFunctions } from '../../go-template/utility-functions.ts';
+import { confdFunctions } from '../../lib/go-template/confd-functions.ts';
+import { utilityFunctions } from '../../lib/go-template/utility-functions.ts';
 import { readPage } from './pages.ts';
 
 it('docs/templates.md names every template function', () => {

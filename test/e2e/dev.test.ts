@@ -4,7 +4,7 @@ import { hostname, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Client } from '../../client/client.ts';
-import { publishedKey } from '../../records/published.ts';
+import { publishedKey } from '../../model/renderer-report.ts';
 import { rosterctlMain, rosterMain } from '../support/roster.ts';
 
 /**

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { DEPTH_MAX, TOO_DEEP } from '../../formats/depth.ts';
-import { FormatError } from '../../formats/format-error.ts';
-import { formatOf } from '../../formats/format-of.ts';
-import { parseJson } from '../../formats/json.ts';
-import { parseToml } from '../../formats/toml.ts';
-import { parseYaml } from '../../formats/yaml.ts';
+import { DEPTH_MAX, TOO_DEEP } from '../../lib/formats/depth.ts';
+import { FormatError } from '../../lib/formats/format-error.ts';
+import { formatOf } from '../../lib/formats/format-of.ts';
+import { parseJson } from '../../lib/formats/json.ts';
+import { parseToml } from '../../lib/formats/toml.ts';
+import { parseYaml } from '../../lib/formats/yaml.ts';
 
 const readers = {
   toml: parseToml,

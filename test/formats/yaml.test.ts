@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { DEPTH_MAX } from '../../formats/depth.ts';
-import { FormatError } from '../../formats/format-error.ts';
-import { ALIASED_MAX, parseYaml, type YamlOptions } from '../../formats/yaml.ts';
+import { DEPTH_MAX } from '../../lib/formats/depth.ts';
+import { FormatError } from '../../lib/formats/format-error.ts';
+import { ALIASED_MAX, parseYaml, type YamlOptions } from '../../lib/formats/yaml.ts';
 
 const read = (text: string, options?: YamlOptions): unknown[] => [...parseYaml(text, options)].map(({ data }) => data);
 

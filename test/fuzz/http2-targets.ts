@@ -5,11 +5,11 @@
 import { Hono } from 'hono';
 import { encode } from '../../core/wire/binary.ts';
 import { toJson } from '../../core/wire/json.ts';
-import { CLIENT_PREFACE, Flag, FrameType, frame } from '../../grpc/http2/frames.ts';
-import type { HeaderField } from '../../grpc/http2/header-list.ts';
-import { HpackDecoder, HpackEncoder, HpackError } from '../../grpc/http2/hpack.ts';
-import type { Http2Stream } from '../../grpc/http2/stream.ts';
-import { grpcHandler } from '../../grpc/server/server.ts';
+import { CLIENT_PREFACE, Flag, FrameType, frame } from '../../lib/grpc/http2/frames.ts';
+import type { HeaderField } from '../../lib/grpc/http2/header-list.ts';
+import { HpackDecoder, HpackEncoder, HpackError } from '../../lib/grpc/http2/hpack.ts';
+import type { Http2Stream } from '../../lib/grpc/http2/stream.ts';
+import { grpcHandler } from '../../lib/grpc/server/server.ts';
 import { mountGateway } from '../../server/api/gateway/gateway.ts';
 import { Client, POST, REQUEST, type Recorded, record, settings, settle } from '../http2/support.ts';
 import { Rig } from '../rpc/rig.ts';

@@ -5,7 +5,7 @@ import { Namespace } from '../../client/namespace.ts';
 import { GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { CallContext, Responder, StreamHandler, StreamMethod } from '../../grpc/call/service.ts';
+import type { CallContext, Responder, StreamHandler, StreamMethod } from '../../lib/grpc/call/service.ts';
 import { leaseMethods, RENEWALS_MAX } from '../../server/programs/grpc-proxy/lease.ts';
 import { ReadCache } from '../../server/programs/grpc-proxy/read-cache.ts';
 import { Revisions } from '../../server/programs/grpc-proxy/revisions.ts';

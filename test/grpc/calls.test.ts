@@ -4,9 +4,9 @@ import { GrpcStatus, otherError, rosterError } from '../../core/errors.ts';
 import { AssertionError, assert } from '../../core/util/assert.ts';
 import { decode } from '../../core/wire/binary.ts';
 import { RangeResponse } from '../../core/wire/messages.ts';
-import { FrameType, Setting } from '../../grpc/http2/frames.ts';
-import { RequestHeaders } from '../../grpc/http2/header-list.ts';
-import { grpcHandler, isGrpc } from '../../grpc/server/server.ts';
+import { FrameType, Setting } from '../../lib/grpc/http2/frames.ts';
+import { RequestHeaders } from '../../lib/grpc/http2/header-list.ts';
+import { grpcHandler, isGrpc } from '../../lib/grpc/server/server.ts';
 import { data, destroyClients, headers, open, rst, settings, settle, windowUpdate } from '../http2/support.ts';
 import {
   begin,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { DEADLINE_TICK_MS, Deadlines, parseTimeout, Timed } from '../../grpc/server/deadlines.ts';
+import { DEADLINE_TICK_MS, Deadlines, parseTimeout, Timed } from '../../lib/grpc/server/deadlines.ts';
 import { runs } from '../support/tier.ts';
 
 class Alarm extends Timed {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { rosterError } from '../../core/errors.ts';
-import { ErrorCode, Setting } from '../../grpc/http2/frames.ts';
+import { ErrorCode, Setting } from '../../lib/grpc/http2/frames.ts';
 import { data, destroyClients, rst, settings, settle } from '../http2/support.ts';
 import { begin, PUT, prefixed, put, putRequest, putResponse, rig, WATCH } from './rig.ts';
 

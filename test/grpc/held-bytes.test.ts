@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { HeldBytes } from '../../grpc/server/held-bytes.ts';
+import { HeldBytes } from '../../lib/grpc/server/held-bytes.ts';
 
 describe('HeldBytes', () => {
   it('returns bytes in order, whatever the sizes of additions and reads', () => {

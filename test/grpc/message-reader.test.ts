@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { AssemblyMemory, MessageReader } from '../../grpc/server/message-reader.ts';
+import { AssemblyMemory, MessageReader } from '../../lib/grpc/server/message-reader.ts';
 import { runs } from '../support/tier.ts';
 import { prefixed } from './rig.ts';
 

@@ -3,9 +3,9 @@ import { ANYONE } from '../../core/rpc/access.ts';
 import { rpc } from '../../core/rpc/rpc.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../core/wire/messages.ts';
-import type { CallContext, Method, Responder, UnaryDone } from '../../grpc/call/service.ts';
-import type { HeaderField } from '../../grpc/http2/header-list.ts';
-import { type GrpcHandler, type GrpcOptions, grpcHandler } from '../../grpc/server/server.ts';
+import type { CallContext, Method, Responder, UnaryDone } from '../../lib/grpc/call/service.ts';
+import type { HeaderField } from '../../lib/grpc/http2/header-list.ts';
+import { type GrpcHandler, type GrpcOptions, grpcHandler } from '../../lib/grpc/server/server.ts';
 import { Client, data, open } from '../http2/support.ts';
 
 export const PUT = '/etcdserverpb.KV/Put';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { RequestGate } from '../../grpc/call/request-gate.ts';
-import type { StreamMethod } from '../../grpc/call/service.ts';
+import { RequestGate } from '../../lib/grpc/call/request-gate.ts';
+import type { StreamMethod } from '../../lib/grpc/call/service.ts';
 import { LineAnswer } from '../../server/api/gateway/line-answer.ts';
 import { BODY_BYTES_MAX, BODY_PIECES_MAX } from '../../server/api/http/text-body.ts';
 import { METHODS } from '../auth/member.ts';

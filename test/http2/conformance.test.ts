@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { CLIENT_PREFACE, Flag, FrameType, frame, Setting } from '../../grpc/http2/frames.ts';
-import { encodeHeaderBlock } from '../../grpc/http2/hpack.ts';
+import { CLIENT_PREFACE, Flag, FrameType, frame, Setting } from '../../lib/grpc/http2/frames.ts';
+import { encodeHeaderBlock } from '../../lib/grpc/http2/hpack.ts';
 import {
   Client,
   data,

@@ -1,9 +1,9 @@
 import http2 from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type FetchHandler, serveFetch } from '../../grpc/http2/fetch.ts';
-import { Flag, FrameType, Setting } from '../../grpc/http2/frames.ts';
-import type { HeaderField } from '../../grpc/http2/header-list.ts';
+import { type FetchHandler, serveFetch } from '../../lib/grpc/http2/fetch.ts';
+import { Flag, FrameType, Setting } from '../../lib/grpc/http2/frames.ts';
+import type { HeaderField } from '../../lib/grpc/http2/header-list.ts';
 import { createListener, type Listener } from '../../server/transport/listen/http2-listener.ts';
 import { Client, data, destroyClients, headers, open, POST, REQUEST, rst, settle, windowUpdate } from './support.ts';
 

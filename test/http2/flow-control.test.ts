@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ErrorCode, Flag, FrameType, frame, readUint32, Setting } from '../../grpc/http2/frames.ts';
-import { HTTP2_DEFAULTS } from '../../grpc/http2/limits.ts';
-import type { Http2Stream } from '../../grpc/http2/stream.ts';
+import { ErrorCode, Flag, FrameType, frame, readUint32, Setting } from '../../lib/grpc/http2/frames.ts';
+import { HTTP2_DEFAULTS } from '../../lib/grpc/http2/limits.ts';
+import type { Http2Stream } from '../../lib/grpc/http2/stream.ts';
 import { runs } from '../support/tier.ts';
 import { Client, data, destroyClients, headers, open, record, rst, settings, settle, windowUpdate } from './support.ts';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { FrameReader } from '../../grpc/http2/frame-reader.ts';
-import { frame } from '../../grpc/http2/frames.ts';
+import { FrameReader } from '../../lib/grpc/http2/frame-reader.ts';
+import { frame } from '../../lib/grpc/http2/frames.ts';
 import { hex } from './support.ts';
 
 function collect(payloadBytesMax = 16_384, stopAfter = Number.POSITIVE_INFINITY) {

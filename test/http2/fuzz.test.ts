@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CLIENT_PREFACE, Flag, FrameType, frame } from '../../grpc/http2/frames.ts';
-import { HpackEncoder } from '../../grpc/http2/hpack.ts';
+import { CLIENT_PREFACE, Flag, FrameType, frame } from '../../lib/grpc/http2/frames.ts';
+import { HpackEncoder } from '../../lib/grpc/http2/hpack.ts';
 import { runs } from '../support/tier.ts';
 import { Client, destroyClients, POST, REQUEST, type Recorded, record, settings, settle } from './support.ts';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { HeaderField, HeaderList } from '../../grpc/http2/header-list.ts';
-import { encodeHeaderBlock, HpackDecoder, HpackEncoder, HpackError } from '../../grpc/http2/hpack.ts';
-import { huffmanDecode, huffmanEncode, huffmanLength } from '../../grpc/http2/huffman.ts';
+import type { HeaderField, HeaderList } from '../../lib/grpc/http2/header-list.ts';
+import { encodeHeaderBlock, HpackDecoder, HpackEncoder, HpackError } from '../../lib/grpc/http2/hpack.ts';
+import { huffmanDecode, huffmanEncode, huffmanLength } from '../../lib/grpc/http2/huffman.ts';
 import { runs } from '../support/tier.ts';
 import { hex } from './support.ts';
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ErrorCode, Flag, FrameType, frame, STREAM_ID_MAX } from '../../grpc/http2/frames.ts';
+import { ErrorCode, Flag, FrameType, frame, STREAM_ID_MAX } from '../../lib/grpc/http2/frames.ts';
 import { Client, data, destroyClients, headers, open, ping, record, rst, settle } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];

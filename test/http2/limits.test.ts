@@ -1,8 +1,8 @@
 import { getDefaultHighWaterMark } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ErrorCode, Flag, FrameType, frame, Setting } from '../../grpc/http2/frames.ts';
-import { encodeHeaderBlock, HpackEncoder } from '../../grpc/http2/hpack.ts';
-import { HTTP2_DEFAULTS, resolveLimits } from '../../grpc/http2/limits.ts';
+import { ErrorCode, Flag, FrameType, frame, Setting } from '../../lib/grpc/http2/frames.ts';
+import { encodeHeaderBlock, HpackEncoder } from '../../lib/grpc/http2/hpack.ts';
+import { HTTP2_DEFAULTS, resolveLimits } from '../../lib/grpc/http2/limits.ts';
 import {
   Client,
   data,

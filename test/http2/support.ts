@@ -3,8 +3,8 @@
  * reads, and see every frame of the server.
  */
 import { Duplex } from 'node:stream';
-import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../grpc/http2/connection.ts';
-import { FrameReader } from '../../grpc/http2/frame-reader.ts';
+import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../lib/grpc/http2/connection.ts';
+import { FrameReader } from '../../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
   ErrorCode,
@@ -14,10 +14,10 @@ import {
   putUint32,
   readUint32,
   settingsPayload,
-} from '../../grpc/http2/frames.ts';
-import type { HeaderField, HeaderList } from '../../grpc/http2/header-list.ts';
-import { encodeHeaderBlock, HpackDecoder } from '../../grpc/http2/hpack.ts';
-import type { CloseReason, Http2Stream, StreamEvents } from '../../grpc/http2/stream.ts';
+} from '../../lib/grpc/http2/frames.ts';
+import type { HeaderField, HeaderList } from '../../lib/grpc/http2/header-list.ts';
+import { encodeHeaderBlock, HpackDecoder } from '../../lib/grpc/http2/hpack.ts';
+import type { CloseReason, Http2Stream, StreamEvents } from '../../lib/grpc/http2/stream.ts';
 
 export interface ReceivedFrame {
   readonly type: number;

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, rosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { OwnRpcs } from '../../grpc/call/own-rpcs.ts';
-import { unary } from '../../grpc/call/service.ts';
+import { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
+import { unary } from '../../lib/grpc/call/service.ts';
 import { BasicLogins } from '../../server/api/kv/basic-logins.ts';
 import type { KvCall } from '../../server/api/kv/kv-call.ts';
 import { keyTarget, parseTarget, pathOf } from '../../server/api/kv/target.ts';

@@ -4,7 +4,7 @@ import { WebSocket } from 'ws';
 import { rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { StreamMethod } from '../../grpc/call/service.ts';
+import type { StreamMethod } from '../../lib/grpc/call/service.ts';
 import type { KvCall } from '../../server/api/kv/kv-call.ts';
 import { WatchAnswer, type WatchTimes } from '../../server/api/kv/watch-answer.ts';
 import { asLine, asServerSentEvent } from '../../server/api/kv/watch-lines.ts';

@@ -5,7 +5,7 @@ import { ListedKeys } from '../../confd/keys/backends/listed-keys.ts';
 import { RECONCILE_MS, RedisBackend, STRING_BYTES_MAX } from '../../confd/keys/backends/redis.ts';
 import { openBackends, redisNode } from '../../confd/program/open-keys.ts';
 import { readSettings } from '../../confd/program/settings.ts';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { redisPlace, storePlace } from '../confd/backends/places.ts';
 import { keySourceConformance } from '../conformance/key-source.ts';
 import { type RunningEtcd, startEtcd } from '../support/etcd.ts';

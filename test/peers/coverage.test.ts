@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { planOf } from '../../core/wire/plan.ts';
 import type { MessageType } from '../../core/wire/schema.ts';
-import type { Method } from '../../grpc/call/service.ts';
+import type { Method } from '../../lib/grpc/call/service.ts';
 import { METHODS } from '../auth/member.ts';
 import { membersChangeable, startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';

@@ -5,7 +5,7 @@
 import * as grpc from '@grpc/grpc-js';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import { toJson } from '../../core/wire/json.ts';
-import type { Method } from '../../grpc/call/service.ts';
+import type { Method } from '../../lib/grpc/call/service.ts';
 
 export type Protocol = 'gRPC' | 'JSON';
 export type Json = Record<string, unknown>;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
-import { OVERRIDES_PREFIX } from '../../records/override.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
 import { followOverrides } from '../../registrator/operate/overrides.ts';
 import type { Service } from '../../registrator/service.ts';

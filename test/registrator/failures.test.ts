@@ -9,7 +9,7 @@ import {
   FAILURES_MAX,
   FAILURES_PREFIX,
   type FailureRecord,
-} from '../../records/failure.ts';
+} from '../../model/services/failure.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
 import { CHECK_DEFAULTS, type Check } from '../../registrator/health/check.ts';
 import { Reports, safeText } from '../../registrator/reports.ts';

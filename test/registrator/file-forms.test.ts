@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { formatOf } from '../../formats/format-of.ts';
+import { formatOf } from '../../lib/formats/format-of.ts';
 import { parseDefinitions } from '../../registrator/files/format.ts';
 
 /** Forms in which people write service files, with the expected services or error. */

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { FILE_BYTES_MAX, FILES_MAX, FileSource } from '../../registrator/files/source.ts';
 import { anyAddress } from '../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../registrator/health/heartbeats.ts';

@@ -3,7 +3,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type Client, connect, type RosterClient } from '../../client/index.ts';
-import { READS_MAX, READS_PREFIX } from '../../records/reads.ts';
+import { READS_MAX, READS_PREFIX } from '../../model/services/reads.ts';
 import { startAgent } from '../../registrator/agent.ts';
 import { parseDefinitions } from '../../registrator/files/format.ts';
 import { type EmbeddedNode, startNode } from '../../server/programs/embedded/embedded.ts';

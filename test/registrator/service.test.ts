@@ -1,6 +1,6 @@
 import type { networkInterfaces } from 'node:os';
 import { describe, expect, it } from 'vitest';
-import { silentLogger } from '../../host/log.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { hostAddresses } from '../../registrator/address/host.ts';
 import { DesiredState } from '../../registrator/desired.ts';
 import {

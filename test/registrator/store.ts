@@ -2,7 +2,7 @@
 import { connect, createServer, type Socket } from 'node:net';
 import type { Event } from '../../client/index.ts';
 import { byteStringToUtf8, type Client } from '../../client/index.ts';
-import type { Logger } from '../../host/log.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { startRoster } from '../support/roster.ts';
 
 export interface RunningStore {

@@ -10,7 +10,7 @@ import {
   REASON_HEADER,
   type RevisionAtResponse,
 } from '../../core/wire/history.ts';
-import type { Admission, CallContext } from '../../grpc/call/service.ts';
+import type { Admission, CallContext } from '../../lib/grpc/call/service.ts';
 import { signatureOf } from '../../server/api/rpc/author.ts';
 import { deleteRequest, put, putRequest, txnRequest } from '../apply/harness.ts';
 import { Rig } from './rig.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { UnaryMethod } from '../../grpc/call/service.ts';
+import type { UnaryMethod } from '../../lib/grpc/call/service.ts';
 import { allMethods } from '../../server/api/rpc/methods.ts';
 import { Pending, Rig } from './rig.ts';
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { PiecedReply } from '../../grpc/call/pieced-reply.ts';
+import type { PiecedReply } from '../../lib/grpc/call/pieced-reply.ts';
 import { PACED_READ_BYTES, ReadBudget, Share, SMALL_READ_BYTES } from '../../server/api/rpc/read-budget.ts';
 import { Pending, Rig } from './rig.ts';
 

@@ -10,7 +10,7 @@ import { Prng } from '../../core/util/prng.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import type * as m from '../../core/wire/messages.ts';
 import type { MessageType as WireType } from '../../core/wire/schema.ts';
-import type { CallContext, Method, Responder, StreamHandler } from '../../grpc/call/service.ts';
+import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import { type RpcContext, rpcContext } from '../../server/api/rpc/context.ts';
 import { allMethods } from '../../server/api/rpc/methods.ts';
 import type { ReadBudget } from '../../server/api/rpc/read-budget.ts';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { CallContext } from '../../grpc/call/service.ts';
+import type { CallContext } from '../../lib/grpc/call/service.ts';
 import { kvMethods } from '../../server/api/rpc/kv.ts';
 import { withinQuota } from '../../server/api/rpc/quota.ts';
 import { DEFAULT_QUOTA_BYTES, Quota, type QuotaOptions } from '../../server/member/upkeep/quota.ts';

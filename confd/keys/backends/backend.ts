@@ -2,7 +2,7 @@
  * Interface and limits of backends without revisions: Redis, files and the environment. listed-keys.ts turns such a
  * backend into a key source.
  */
-import type { KeyValueText } from '../../../text/byte-text.ts';
+import type { KeyValueText } from '../../../lib/text/byte-text.ts';
 
 /** Limit on the keys read from one backend. */
 export const KEYS_MAX = 500_000;

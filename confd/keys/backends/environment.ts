@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { asBuffer } from '../../../core/util/bytes.ts';
-import { valueText } from '../../../text/byte-text.ts';
+import { valueText } from '../../../lib/text/byte-text.ts';
 import { type Backend, PairList, type Reading } from './backend.ts';
 
 /** Returns the key for the name of a variable. */

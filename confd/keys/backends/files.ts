@@ -6,11 +6,11 @@ import type { Stats } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
-import { parseValues } from '../../../formats/value-file.ts';
-import { type Logger, messageOf } from '../../../host/log.ts';
-import { isMountInternal, SETTLE_MS, settled } from '../../../host/settled.ts';
-import type { KeyValueText } from '../../../text/byte-text.ts';
-import { compileGlob, type Glob } from '../../../text/glob.ts';
+import { parseValues } from '../../../lib/formats/value-file.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { isMountInternal, SETTLE_MS, settled } from '../../../lib/host/settled.ts';
+import type { KeyValueText } from '../../../lib/text/byte-text.ts';
+import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { type Backend, BackendError, PairList, type Reading } from './backend.ts';
 
 /** Limit on the size of one file. */

@@ -3,8 +3,8 @@
  * differences. Its revision is a counter of published changes.
  */
 
-import { type Logger, messageOf } from '../../../host/log.ts';
-import { Backoff, sleep } from '../../../host/wait.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { Activity } from '../activity.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';

@@ -4,9 +4,9 @@
  */
 import { posix } from 'node:path';
 import type { Redis, RedisOptions } from 'ioredis';
-import { type Logger, messageOf } from '../../../host/log.ts';
-import { onAbort } from '../../../host/wait.ts';
-import { type KeyValueText, valueText } from '../../../text/byte-text.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { onAbort } from '../../../lib/host/wait.ts';
+import { type KeyValueText, valueText } from '../../../lib/text/byte-text.ts';
 import { inScope } from '../scope.ts';
 import { type Backend, BackendError, PairList, type Pairs, type Reading } from './backend.ts';
 

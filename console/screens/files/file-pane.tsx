@@ -1,6 +1,6 @@
 /** One file of a renderer: what is wrong with it, its text, how that differs from the disk, and where it comes from. */
 import type { JSX } from 'preact';
-import type { PublishedTemplate } from '../../../records/published.ts';
+import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { filesMirror, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { Lede } from '../../fleet/lede.tsx';
 import { moment } from '../../fleet/phrase.ts';

@@ -1,7 +1,7 @@
 /** Whether a save is a release of the configuration that the key is in, and who gets it first. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { nextNumber } from '../../../records/publication.ts';
+import { nextNumber } from '../../../model/releases/publication.ts';
 import {
   configurationWith,
   followConfigurations,

@@ -1,8 +1,8 @@
 /** What people have changed, with its way to the files, and undo. Programs' changes are on a page of their own. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { OVERRIDES_PREFIX } from '../../../records/override.ts';
-import { RELEASES_PREFIX } from '../../../records/release-keys.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { RELEASES_PREFIX } from '../../../model/releases/release-keys.ts';
 import { type Change, changesByPeople, changesState, isRelease } from '../../fleet/changes.ts';
 import { type Difference, differenceOf } from '../../fleet/differences.ts';
 import { quorum } from '../../fleet/members.ts';

@@ -1,8 +1,8 @@
 /** Asks before a release is published, with all that changes. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ReleaseRecord } from '../../../records/release.ts';
-import { drifted, valuesByKey } from '../../../records/released-values.ts';
+import type { ReleaseRecord } from '../../../model/releases/release.ts';
+import { drifted, valuesByKey } from '../../../model/releases/released-values.ts';
 import { textIn } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { Wrong } from '../../parts/wrong.tsx';

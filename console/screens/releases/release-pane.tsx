@@ -1,7 +1,7 @@
 /** One release beside another one, and how its trial goes. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { valuesByKey } from '../../../records/released-values.ts';
+import { valuesByKey } from '../../../model/releases/released-values.ts';
 import { personOf } from '../../fleet/problems.ts';
 import { Menu } from '../../parts/menu.tsx';
 import type { Program, Released } from '../../releases/configurations.ts';

@@ -1,6 +1,6 @@
 /** Reads the releases of the open configuration, and what has changed since the last one. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { drifted, valuesByKey } from '../../../records/released-values.ts';
+import { drifted, valuesByKey } from '../../../model/releases/released-values.ts';
 import type { Released } from '../../releases/configurations.ts';
 import { type PastRelease, readAllReleases } from '../../releases/past-releases.ts';
 import type { Bytes } from '../../store/bytes.ts';

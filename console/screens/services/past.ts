@@ -3,8 +3,8 @@
  * decided, and who changed the keys that it reads.
  */
 import { useEffect, useState } from 'preact/hooks';
-import { FAILURES_PREFIX } from '../../../records/failure.ts';
-import { OVERRIDES_PREFIX } from '../../../records/override.ts';
+import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { type Change, changesByPeople, readChanges, valuesOf } from '../../fleet/changes.ts';
 import { prefixes, type Service } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';

@@ -1,7 +1,7 @@
 /** One service: what is wrong and what helps, its instances, and what it depends on. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { OVERRIDES_PREFIX } from '../../../records/override.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { Lede } from '../../fleet/lede.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { plain } from '../../fleet/phrase.ts';

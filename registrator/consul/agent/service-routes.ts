@@ -1,7 +1,7 @@
 /** The services of this agent: what they are, how healthy they are, and how programs register them. */
 import { createHash } from 'node:crypto';
 import { type Context, Hono } from 'hono';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { readJson } from '../../api/body.ts';
 import { deregister } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';

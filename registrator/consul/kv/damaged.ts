@@ -2,7 +2,7 @@
 import type { z } from 'zod';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import type { Logger } from '../../../host/log.ts';
+import type { Logger } from '../../../lib/host/log.ts';
 
 /** Limit on the reports that are remembered. Beyond it, nothing more is logged. */
 export const REPORTS_MAX = 1_000;

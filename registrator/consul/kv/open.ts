@@ -2,7 +2,7 @@
 import { Hono } from 'hono';
 import type { Client } from '../../../client/client.ts';
 import { normalPrefix } from '../../../client/discovery/instance.ts';
-import type { Logger } from '../../../host/log.ts';
+import type { Logger } from '../../../lib/host/log.ts';
 import type { Callers } from '../access/callers.ts';
 import type { Waits } from '../waits.ts';
 import { Changes } from './changes.ts';

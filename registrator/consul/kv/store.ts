@@ -3,7 +3,7 @@ import type { Client } from '../../../client/client.ts';
 import { absent, del, get, pairAt, put, unchanged } from '../../../client/recipes/ops.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import { Backoff, sleep } from '../../../host/wait.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { commitOf } from './commit.ts';
 import type { OnDamaged } from './damaged.ts';

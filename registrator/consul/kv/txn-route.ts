@@ -1,6 +1,6 @@
 /** `/v1/txn`: several operations on keys, of which all happen or none. */
 import { type Context, Hono } from 'hono';
-import { messageOf } from '../../../host/log.ts';
+import { messageOf } from '../../../lib/host/log.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { entryView, kvJson, parseWhole, WholeNumber } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';

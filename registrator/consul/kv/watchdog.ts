@@ -3,7 +3,7 @@
  * member partitioned, and a lock holder learns of that only when its blocking query fails.
  */
 import type { KeyCalls } from '../../../client/key-calls.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { confirmRevision } from '../quorum.ts';
 
 /** Outlasts a leader election, and is well below the shortest session TTL of 10 s. */

@@ -6,8 +6,8 @@
 import type { RosterError } from '../../../core/errors.ts';
 import { toJson } from '../../../core/wire/json.ts';
 import { WatchResponse } from '../../../core/wire/messages.ts';
-import type { Hold, RequestGate } from '../../../grpc/call/request-gate.ts';
-import type { Responder, StreamMethod } from '../../../grpc/call/service.ts';
+import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
+import type { Responder, StreamMethod } from '../../../lib/grpc/call/service.ts';
 import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
 import { httpStatusOf, streamErrorBody } from './grpc-status.ts';

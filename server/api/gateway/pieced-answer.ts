@@ -7,7 +7,7 @@ import type { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import { toJson } from '../../../core/wire/json.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import type { PiecedReply, PieceSink } from '../../../grpc/call/pieced-reply.ts';
+import type { PiecedReply, PieceSink } from '../../../lib/grpc/call/pieced-reply.ts';
 import { LONG_READ_BUFFER_BYTES, TextBody } from '../http/text-body.ts';
 
 export function piecedJson(type: MessageType<object>, reply: PiecedReply): ReadableStream<Uint8Array> {

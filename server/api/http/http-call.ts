@@ -4,9 +4,9 @@
  */
 import type { Context } from 'hono';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import { RequestGate } from '../../../grpc/call/request-gate.ts';
-import type { Admission, CallContext } from '../../../grpc/call/service.ts';
-import { parseTimeout } from '../../../grpc/server/deadlines.ts';
+import { RequestGate } from '../../../lib/grpc/call/request-gate.ts';
+import type { Admission, CallContext } from '../../../lib/grpc/call/service.ts';
+import { parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
 
 /** Longest time that setTimeout accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;

@@ -5,8 +5,8 @@
 
 import { type Context, Hono } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
-import { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
-import type { Method } from '../../../grpc/call/service.ts';
+import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { type AuthorField, authorJson, listChanges, NO_AUTHORS, revisionAt } from './author-json.ts';

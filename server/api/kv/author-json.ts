@@ -2,7 +2,7 @@
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Author, AuthorKind } from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { badRequest, HttpError } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import { type ListRequest, prefixRange } from './list.ts';

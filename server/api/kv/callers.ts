@@ -2,7 +2,7 @@
 import type { Context } from 'hono';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { BasicLogins } from './basic-logins.ts';
 import { type Credentials, credentialsOf, KvCall } from './kv-call.ts';
 

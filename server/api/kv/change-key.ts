@@ -6,7 +6,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import { type Conditions, comparesOf, etag } from './conditions.ts';
 import { badRequest, HttpError } from './errors.ts';

@@ -8,7 +8,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { prefixEnd } from '../../../core/util/bytes.ts';
 import { bool, type Decoded, key, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
-import { type StreamMethod, stream } from '../../../grpc/call/service.ts';
+import { type StreamMethod, stream } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { guarded } from '../rpc/guard.ts';
 import { PacedCall } from '../rpc/paced-call.ts';

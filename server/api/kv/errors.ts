@@ -3,8 +3,8 @@
  * of statuses and hints for the store's errors.
  */
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
-import { refusingPrefix } from '../../../formats/schema/refusal.ts';
-import { GO_STATUS_NAMES } from '../../../grpc/call/go-status.ts';
+import { refusingPrefix } from '../../../lib/formats/schema/refusal.ts';
+import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import { httpStatusOf } from '../gateway/grpc-status.ts';
 
 export interface HttpErrorParts {

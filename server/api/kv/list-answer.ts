@@ -4,7 +4,7 @@
  * complete one.
  */
 import type { RosterError } from '../../../core/errors.ts';
-import type { Responder } from '../../../grpc/call/service.ts';
+import type { Responder } from '../../../lib/grpc/call/service.ts';
 import { LONG_READ_BUFFER_BYTES, TextBody } from '../http/text-body.ts';
 
 export interface ListFormat {

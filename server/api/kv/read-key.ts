@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { AuthorField } from './author-json.ts';
 import { type Conditions, etag, matches } from './conditions.ts';
 import { HttpError } from './errors.ts';

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { KvCall } from './kv-call.ts';
 
 /** Upper 16 bits of the IDs, which keep them positive. */

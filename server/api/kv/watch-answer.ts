@@ -6,7 +6,7 @@
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import type { Responder, StreamHandler, StreamMethod } from '../../../grpc/call/service.ts';
+import type { Responder, StreamHandler, StreamMethod } from '../../../lib/grpc/call/service.ts';
 import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
 import type { AuthorField } from './author-json.ts';

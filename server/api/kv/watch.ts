@@ -5,7 +5,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { AuthorField } from './author-json.ts';
 import { badRequest } from './errors.ts';
 import type { KvCall } from './kv-call.ts';

@@ -5,9 +5,9 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { Copies } from '../../../grpc/call/copies.ts';
-import { GO_STATUS_NAMES } from '../../../grpc/call/go-status.ts';
-import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../grpc/call/service.ts';
+import { Copies } from '../../../lib/grpc/call/copies.ts';
+import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
+import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 import { callHistogram } from './buckets.ts';
 import { ClientRequests } from './client-requests.ts';

@@ -1,6 +1,6 @@
 /** Counts requests by the version that clients report (metadata `client-api-version`), as etcd does. */
 import type { Registry } from 'prom-client';
-import type { CallContext, Method } from '../../../grpc/call/service.ts';
+import type { CallContext, Method } from '../../../lib/grpc/call/service.ts';
 import { CLIENT_API_VERSION } from '../rpc/guard.ts';
 import { plainMetrics } from './plain-metrics.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { Registry } from 'prom-client';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
-import { GO_STATUS_NAMES } from '../../../grpc/call/go-status.ts';
+import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import { BOUNDS_MS, coarser, merged } from './buckets.ts';
 import type { CallCounts, RpcCounts } from './call-counts.ts';
 import { histogramMetric } from './histogram-metric.ts';

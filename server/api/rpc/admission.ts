@@ -9,7 +9,7 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
 import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
-import type { Admission, CallContext, CheckDone } from '../../../grpc/call/service.ts';
+import type { Admission, CallContext, CheckDone } from '../../../lib/grpc/call/service.ts';
 import type { KnownUser } from '../security/tokens.ts';
 import type { RpcContext } from './context.ts';
 

@@ -4,7 +4,7 @@
  */
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, proposed, type RpcContext } from './context.ts';
 
 export function alarmMethod(context: RpcContext): Method {

@@ -4,7 +4,7 @@
  * transport; without an audit log, nothing is wrapped.
  */
 import { type ErrorCode, GrpcStatus, RosterError } from '../../../core/errors.ts';
-import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../grpc/call/service.ts';
+import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import { changeOf, keysOf, settingsOf } from './audited-change.ts';
 import type { RpcContext } from './context.ts';
 

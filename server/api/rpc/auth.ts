@@ -9,7 +9,7 @@ import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/
 import { rpcs } from '../../../core/rpc/table.ts';
 import { fromBase64 } from '../../../core/util/bytes.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type UnaryDone, unary } from '../../../grpc/call/service.ts';
+import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
 import { isBcryptHash } from '../security/passwords.ts';
 import { afterReadIndex, header, proposed, type RpcContext } from './context.ts';
 import { authenticate } from './login.ts';

@@ -6,7 +6,7 @@ import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { type ByteString, fromByteString, utf8Length, utf8ToText } from '../../../core/util/bytes.ts';
 import { AUTHOR_BYTES_MAX, AUTHOR_HEADER, REASON_BYTES_MAX, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { Signature } from '../../../core/wire/stored.ts';
-import type { CallContext } from '../../../grpc/call/service.ts';
+import type { CallContext } from '../../../lib/grpc/call/service.ts';
 
 const ESCAPED_BYTE = /%([0-9A-Fa-f]{2})/g;
 const CONTROL = /[\p{Cc}\u2028\u2029]/u;

@@ -3,8 +3,8 @@
  * in order.
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import type { Hold, RequestGate } from '../../../grpc/call/request-gate.ts';
-import type { CheckDone, Responder } from '../../../grpc/call/service.ts';
+import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
+import type { CheckDone, Responder } from '../../../lib/grpc/call/service.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
 
 /** Limit on messages that wait for a permission check, for transports that cannot slow down their client. */

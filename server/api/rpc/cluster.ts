@@ -8,7 +8,7 @@ import type { ResultOf } from '../../../core/machine.ts';
 import { parsePeerUrls } from '../../../core/membership/peer-urls.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { memberId } from '../../config/identity.ts';
 import { afterReadIndex, completed, header, proposed, type RpcContext } from './context.ts';
 

@@ -7,7 +7,7 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Member, ResponseHeader } from '../../../core/wire/messages.ts';
-import type { CallContext, CheckDone, UnaryDone } from '../../../grpc/call/service.ts';
+import type { CallContext, CheckDone, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { SpaceQuota } from '../../member/upkeep/quota.ts';

@@ -8,7 +8,7 @@ import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../
 import { compareReleases, FIRST_RELEASE, parseRelease } from '../../../core/membership/releases.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type Method, type UnaryDone, unary } from '../../../grpc/call/service.ts';
+import { type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
 import { completed, header, type RpcContext } from './context.ts';
 

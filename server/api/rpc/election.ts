@@ -8,8 +8,8 @@ import type { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { bytesEqual, prefixEnd } from '../../../core/util/bytes.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { Method, Responder, StreamHandler } from '../../../grpc/call/service.ts';
-import { stream, unary } from '../../../grpc/call/service.ts';
+import type { Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
+import { stream, unary } from '../../../lib/grpc/call/service.ts';
 import { answerWith, asPlain, InnerCalls, type InnerMethods } from './inner-calls.ts';
 import {
   awaitTurn,

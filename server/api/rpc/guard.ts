@@ -21,7 +21,7 @@ import type {
   StreamMethod,
   UnaryDone,
   UnaryMethod,
-} from '../../../grpc/call/service.ts';
+} from '../../../lib/grpc/call/service.ts';
 import { CallAdmission } from './admission.ts';
 import { CheckedStream } from './checked-stream.ts';
 import type { RpcContext } from './context.ts';

@@ -3,7 +3,7 @@
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type Method, stream, unary } from '../../../grpc/call/service.ts';
+import { type Method, stream, unary } from '../../../lib/grpc/call/service.ts';
 
 const { SERVING, SERVICE_UNKNOWN } = m.ServingStatus.values;
 

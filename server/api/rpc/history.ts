@@ -9,7 +9,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as h from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type UnaryDone, unary } from '../../../grpc/call/service.ts';
+import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, completed, permitted, type RpcContext } from './context.ts';
 import { inSlices } from './slice-pause.ts';
 

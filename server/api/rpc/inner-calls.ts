@@ -7,7 +7,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
+import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import type {
   CallContext,
   Method,
@@ -15,7 +15,7 @@ import type {
   StreamHandler,
   StreamMethod,
   UnaryDone,
-} from '../../../grpc/call/service.ts';
+} from '../../../lib/grpc/call/service.ts';
 
 /** The methods that inner calls can use, guards included. */
 export class InnerMethods {

@@ -8,7 +8,7 @@ import { isReadOnly, isSerializable } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { checkDeleteRange, checkPut, checkRange, checkTxn } from '../../../core/rpc/validate.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, proposed, type RpcContext } from './context.ts';
 import { rangeCall } from './range.ts';
 import { rangeStreamMethod } from './range-stream.ts';

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import type { Hold, RequestGate } from '../../../grpc/call/request-gate.ts';
+import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import {
   type CallContext,
   type Method,
@@ -12,7 +12,7 @@ import {
   type StreamMethod,
   type UnaryDone,
   unary,
-} from '../../../grpc/call/service.ts';
+} from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, completed, header, proposed, type RpcContext } from './context.ts';
 import { withMemory } from './read-budget.ts';
 

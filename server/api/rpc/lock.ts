@@ -6,7 +6,7 @@
 import { rpcs } from '../../../core/rpc/table.ts';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { answerWith, type InnerCalls, type InnerMethods } from './inner-calls.ts';
 import {
   awaitTurn,

@@ -7,7 +7,7 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type UnaryDone, unary } from '../../../grpc/call/service.ts';
+import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
 import { header, type RpcContext } from './context.ts';
 
 /** Limit on attempts to issue a token, if the auth state changes after the password was checked. */

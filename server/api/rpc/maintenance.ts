@@ -6,7 +6,7 @@
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
 import { alarmMethod, alarmText } from './alarm.ts';
 import { header, type RpcContext } from './context.ts';

@@ -1,6 +1,6 @@
 /** All RPCs of this server. The gRPC server and the JSON gateway are built from this table. */
 
-import type { Method } from '../../../grpc/call/service.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
 import { audited } from './audit.ts';
 import { authMethods } from './auth.ts';
 import { clusterMethods } from './cluster.ts';

@@ -4,7 +4,7 @@
  */
 import { RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
-import type { CallContext, Responder, StreamHandler } from '../../../grpc/call/service.ts';
+import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { permitted, type RpcContext } from './context.ts';
 import { PacedReading } from './paced-reading.ts';
 import { PACED_READ_BYTES, reserveFor } from './read-budget.ts';

@@ -8,7 +8,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { type RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
-import type { PiecedReply, PieceSink } from '../../../grpc/call/pieced-reply.ts';
+import type { PiecedReply, PieceSink } from '../../../lib/grpc/call/pieced-reply.ts';
 import { header, type RpcContext } from './context.ts';
 import { EncodedPairs, fieldBytes } from './encoded-pairs.ts';
 import { PacedReading, PIECE } from './paced-reading.ts';

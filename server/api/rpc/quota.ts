@@ -3,7 +3,7 @@
  * that would make the store larger are refused and raise the NOSPACE alarm.
  */
 import { rosterError } from '../../../core/errors.ts';
-import type { Method } from '../../../grpc/call/service.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from './context.ts';
 
 /** Returns the methods with the quota applied, if the context has one. */

@@ -11,7 +11,7 @@ import { checkRange } from '../../../core/rpc/validate.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { withEncoded } from '../../../core/wire/encoded.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type StreamMethod, stream } from '../../../grpc/call/service.ts';
+import { type StreamMethod, stream } from '../../../lib/grpc/call/service.ts';
 import { header, type RpcContext } from './context.ts';
 import { EncodedPairs } from './encoded-pairs.ts';
 import { PacedCall, type Pieces } from './paced-call.ts';

@@ -5,7 +5,7 @@
 import { isPlain, readLimit } from '../../../core/apply/range.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
-import type { CallContext, UnaryDone } from '../../../grpc/call/service.ts';
+import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import { collectRange } from './collected-range.ts';
 import { completed, permitted, type RpcContext } from './context.ts';
 import { isStored, measureRange } from './pieced-range.ts';

@@ -6,7 +6,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
-import type { CallContext, UnaryDone } from '../../../grpc/call/service.ts';
+import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 
 /** Larger responses reserve memory. */
 export const SMALL_READ_BYTES = 1024 * 1024;

@@ -13,7 +13,7 @@ import {
   type StreamHandler,
   type StreamMethod,
   stream,
-} from '../../../grpc/call/service.ts';
+} from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
 import { SnapshotSender } from '../../storage/snapshot/sender.ts';
 import type { RpcContext } from './context.ts';

@@ -3,7 +3,7 @@
  * the call.
  */
 import type { RosterError } from '../../../core/errors.ts';
-import type { Responder, StreamHandler } from '../../../grpc/call/service.ts';
+import type { Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 
 export class StreamInterceptor implements Responder<object>, StreamHandler<object> {
   readonly #responder: Responder<object>;

@@ -8,16 +8,16 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { WatchSink, WatchStream } from '../../../core/watch/watch-stream.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { Copies } from '../../../grpc/call/copies.ts';
-import { goStatusText } from '../../../grpc/call/go-status.ts';
-import type { Hold } from '../../../grpc/call/request-gate.ts';
+import { Copies } from '../../../lib/grpc/call/copies.ts';
+import { goStatusText } from '../../../lib/grpc/call/go-status.ts';
+import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
 import {
   type CallContext,
   type Method,
   type Responder,
   type StreamHandler,
   stream,
-} from '../../../grpc/call/service.ts';
+} from '../../../lib/grpc/call/service.ts';
 import { auditRefusal } from './audit.ts';
 import { completed, type RpcContext } from './context.ts';
 

@@ -5,7 +5,7 @@
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { CHECK_MS_MAX, readingMs, TOO_SLOW } from '../../../formats/schema/refusal.ts';
+import { CHECK_MS_MAX, readingMs, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
 import { bundleText } from '../../config/package-files.ts';
 import { JobThreads, type Task, TookTooLong } from '../threads/job-threads.ts';
 import type { Finding, Job } from './thread.ts';

@@ -6,8 +6,14 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { refusalText, TOO_SLOW } from '../../../formats/schema/refusal.ts';
-import { nearestPrefix, SCHEMA_BYTES_MAX, SCHEMAS_MAX, SCHEMAS_PREFIX, unfitPrefix } from '../../../records/schema.ts';
+import { refusalText, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
+import {
+  nearestPrefix,
+  SCHEMA_BYTES_MAX,
+  SCHEMAS_MAX,
+  SCHEMAS_PREFIX,
+  unfitPrefix,
+} from '../../../model/schemas/schema.ts';
 import { Checker } from './checker.ts';
 import { StoredSchemas } from './stored-schemas.ts';
 import { type WrittenPair, writtenPairs } from './written-pairs.ts';

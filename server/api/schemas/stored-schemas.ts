@@ -4,7 +4,7 @@ import type { MvccStore } from '../../../core/mvcc/store.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type ByteString, prefixEnd, toByteString } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { SCHEMAS_PREFIX, unfitPrefix } from '../../../records/schema.ts';
+import { SCHEMAS_PREFIX, unfitPrefix } from '../../../model/schemas/schema.ts';
 
 export class StoredSchemas {
   readonly #machine: StateMachine;

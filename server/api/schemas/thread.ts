@@ -1,8 +1,8 @@
 /** What runs in the threads that check writes. The build makes one file of it (packaging/bundle.mjs). */
 import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
-import { brokenRule } from '../../../formats/schema/check.ts';
-import { Schema, SchemaError } from '../../../formats/schema/schema.ts';
-import { parseYaml } from '../../../formats/yaml.ts';
+import { brokenRule } from '../../../lib/formats/schema/check.ts';
+import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
+import { parseYaml } from '../../../lib/formats/yaml.ts';
 
 /** Limit on the parsed schemas that a thread keeps. */
 const KEPT_MAX = 200;

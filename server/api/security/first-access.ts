@@ -9,7 +9,7 @@ import { ROOT_ROLE } from '../../../core/auth/permit.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Passwords } from './passwords.ts';
 

@@ -5,8 +5,8 @@
 import type { Context } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import { OwnRpcs } from '../../../grpc/call/own-rpcs.ts';
-import type { Method } from '../../../grpc/call/service.ts';
+import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { V2Call } from './call.ts';

@@ -5,7 +5,7 @@
 import type { Context } from 'hono';
 import type { RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
-import { commonNameOf } from '../../../grpc/http2/common-name.ts';
+import { commonNameOf } from '../../../lib/grpc/http2/common-name.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
 import type { RpcContext } from '../rpc/context.ts';

@@ -5,7 +5,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
-import type { CallContext } from '../../../grpc/call/service.ts';
+import type { CallContext } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
 /** Limit on cached credentials; the least recently used are dropped first. */

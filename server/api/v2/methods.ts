@@ -22,7 +22,7 @@ import {
   type UnaryDone,
   type UnaryMethod,
   unary,
-} from '../../../grpc/call/service.ts';
+} from '../../../lib/grpc/call/service.ts';
 import { audited } from '../rpc/audit.ts';
 import { permitted, proposed, type RpcContext } from '../rpc/context.ts';
 import { guarded } from '../rpc/guard.ts';

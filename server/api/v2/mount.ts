@@ -1,6 +1,6 @@
 /** Routes everything under /v2 to its handler. */
 import type { Context, Hono } from 'hono';
-import type { Method } from '../../../grpc/call/service.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { Admin, notFound } from './admin.ts';
 import { AuthHandler } from './auth.ts';

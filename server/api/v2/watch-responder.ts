@@ -3,7 +3,7 @@
  * event per line under the client's flow control.
  */
 import type { RosterError } from '../../../core/errors.ts';
-import type { Responder } from '../../../grpc/call/service.ts';
+import type { Responder } from '../../../lib/grpc/call/service.ts';
 import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
 import { V2Error, V2ErrorCode } from './errors.ts';

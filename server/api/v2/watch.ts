@@ -9,7 +9,7 @@ import type { V2Answer } from '../../../core/v2/node.ts';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { type Event, WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
-import type { CallContext, Responder, StreamHandler } from '../../../grpc/call/service.ts';
+import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { PerDelivery } from '../http/per-delivery.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { KeyWatch } from './key-request.ts';

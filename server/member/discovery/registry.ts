@@ -8,7 +8,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { Backoff, sleep } from '../../../host/wait.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Upstream, UpstreamCall } from '../../transport/upstream/upstream.ts';

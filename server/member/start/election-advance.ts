@@ -1,7 +1,7 @@
 /** Makes the first election begin soon after the start, as etcd does by advancing its election ticks. */
 
 import type { Node } from '../../../core/node/node.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 
 /** Time to wait until another member can be reached (etcd: rafthttp.ConnReadTimeout). */

@@ -7,7 +7,7 @@ import { RosterError } from '../../../core/errors.ts';
 import type { Membership } from '../../../core/membership/membership.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { MemberAttributes } from '../../../core/wire/stored.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 
 /** Time between two attempts. Without a leader, an attempt takes as long as any request. */
 const RETRY_MS = 500;

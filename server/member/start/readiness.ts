@@ -7,7 +7,7 @@
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { aborted, sleep } from '../../../host/wait.ts';
+import { aborted, sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 /** Interval of log messages about what the start is waiting for. */

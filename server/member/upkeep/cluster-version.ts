@@ -10,7 +10,7 @@ import type { Membership } from '../../../core/membership/membership.ts';
 import { compareReleases, lowerRelease, parseRelease } from '../../../core/membership/releases.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 
 /** etcd: monitorVersionInterval. */
 const LOOK_INTERVAL_MS = 4000;

@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import { Client } from '../../../client/client.ts';
 import type { Credentials } from '../../../client/login.ts';
-import { silentLogger } from '../../../host/log.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
 import { type RunningAgent, startAgent } from '../../../registrator/agent.ts';
 import { sourcesOfApi } from '../../../registrator/command/api-flags.ts';
 import { openServers } from '../../../registrator/command/open-servers.ts';

@@ -2,7 +2,7 @@
 import type { Client } from '../../../client/client.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { PutRequest } from '../../../core/wire/messages.ts';
-import { newRelease } from '../../../records/publication.ts';
+import { newRelease } from '../../../model/releases/publication.ts';
 
 export const CONFIGURATION = '/config/web/';
 const GREETING = 'hello';

@@ -10,7 +10,7 @@ import { Client } from '../../../client/client.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { silentLogger } from '../../../host/log.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
 import { formatPlace, type ServiceChange } from '../../../registrator/service.ts';
 import { createLogger } from '../../config/log.ts';
 import { isExecutable } from '../../config/package-files.ts';

@@ -5,7 +5,7 @@
 import type { RequestMetadata } from '../../../client/endpoint.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
-import type { CallContext, UnaryDone } from '../../../grpc/call/service.ts';
+import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 
 /** The metadata that etcd's servers and Roster read. Anything else is not forwarded. */
 const FORWARDED = ['token', 'authorization', 'client-api-version', 'hasleader', AUTHOR_HEADER, REASON_HEADER] as const;

@@ -4,7 +4,7 @@
  */
 import { hostname } from 'node:os';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { settle } from './caller.ts';
 import { forwarded } from './forward.ts';

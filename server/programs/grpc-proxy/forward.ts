@@ -2,8 +2,8 @@
 import type { Duplex } from '../../../client/endpoint.ts';
 import type { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import type { CallContext, Method, Responder, StreamHandler, UnaryMethod } from '../../../grpc/call/service.ts';
-import { stream, unary } from '../../../grpc/call/service.ts';
+import type { CallContext, Method, Responder, StreamHandler, UnaryMethod } from '../../../lib/grpc/call/service.ts';
+import { stream, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { metadataOf, operational, settle, signalOf } from './caller.ts';
 

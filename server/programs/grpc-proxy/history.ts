@@ -1,7 +1,7 @@
 /** roster.History through the proxy: applies the namespace. */
 import { rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { type Method, unary } from '../../../grpc/call/service.ts';
+import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { settle } from './caller.ts';
 import { callFor, forwarded } from './forward.ts';
 import type { KvWorld } from './kv.ts';

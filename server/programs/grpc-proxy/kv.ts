@@ -8,7 +8,7 @@ import { isReadOnly } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { readOnlyTxn, rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, unary } from '../../../grpc/call/service.ts';
+import { type CallContext, type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { callerOf, settle } from './caller.ts';
 import { callFor, forwardedStream } from './forward.ts';

@@ -7,7 +7,13 @@ import type { Namespace } from '../../../client/namespace.ts';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type Responder, type UnaryDone, unary } from '../../../grpc/call/service.ts';
+import {
+  type CallContext,
+  type Method,
+  type Responder,
+  type UnaryDone,
+  unary,
+} from '../../../lib/grpc/call/service.ts';
 import { OrderedAnswers } from '../../api/rpc/lease.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { type Caller, callerOf, settle, tooMany } from './caller.ts';

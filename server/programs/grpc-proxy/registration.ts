@@ -5,7 +5,7 @@
 import { Client, type ClientOptions } from '../../../client/client.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, Member } from '../../../core/wire/messages.ts';
-import { aborted, sleep } from '../../../host/wait.ts';
+import { aborted, sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 export interface RegistrationOptions {

@@ -1,9 +1,9 @@
 /** The HTTP apps of a member, put together from their features. A new feature is added here. */
 import type { Hono } from 'hono';
 import { getPath } from 'hono/utils/url';
-import type { Method } from '../../../grpc/call/service.ts';
-import { configApp } from '../../api/config/app.ts';
-import { CONFIG_PATHS } from '../../api/config/openapi.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
+import { configApp } from '../../api/spring/app.ts';
+import { CONFIG_PATHS } from '../../api/spring/openapi.ts';
 import { mountGateway } from '../../api/gateway/gateway.ts';
 import { currentPath } from '../../api/gateway/old-prefix.ts';
 import { type AccessControl, accessControl, refuseCommonNames } from '../../api/http/access-control.ts';

@@ -1,5 +1,5 @@
 /** Commands whose only word is `start`, and which run until they are stopped: `roster gateway` and `roster grpc-proxy`. */
-import { aborted } from '../../../host/wait.ts';
+import { aborted } from '../../../lib/host/wait.ts';
 import { UsageError } from '../../config/flag-table.ts';
 
 export interface StartCommand {

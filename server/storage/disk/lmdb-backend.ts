@@ -10,7 +10,7 @@ import { type Generation, Overlay } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { diskError, isFullDisk } from './disk-error.ts';
 import { LargeValues } from './large-values.ts';
 import { checkStoreDirectory, DATA_FILE, openError } from './lmdb-check.ts';

@@ -13,7 +13,7 @@ import fs from 'node:fs';
 import net from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { systemCode } from './disk-error.ts';
 
 const NAME = /^owner\.[0-9a-f]{16}(?:\.tmp)?$/;

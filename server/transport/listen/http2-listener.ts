@@ -5,9 +5,9 @@
 import { type AddressInfo, createServer as createNetServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { ignoreCommonName } from '../../../grpc/http2/common-name.ts';
-import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../../grpc/http2/connection.ts';
-import { CLIENT_PREFACE } from '../../../grpc/http2/frames.ts';
+import { ignoreCommonName } from '../../../lib/grpc/http2/common-name.ts';
+import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../../lib/grpc/http2/connection.ts';
+import { CLIENT_PREFACE } from '../../../lib/grpc/http2/frames.ts';
 import type { Refusal } from '../tls/refusals.ts';
 import type { Tls } from '../tls/tls.ts';
 import { createTlsServer } from '../tls/tls-server.ts';

@@ -1,7 +1,7 @@
 /** TLS options for connections to another store, from the files that the flags name. */
 import type { TlsOptions } from '../../../client/tls.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { readTlsFiles, type TlsFileOptions } from '../../../host/credential-files.ts';
+import { readTlsFiles, type TlsFileOptions } from '../../../lib/host/credential-files.ts';
 
 export interface UpstreamTlsFiles {
   /** Paths; '' if not configured. */

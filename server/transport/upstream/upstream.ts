@@ -17,7 +17,7 @@ import { LastingStream, type StreamOwner } from '../../../client/lasting-stream.
 import type { TlsOptions } from '../../../client/tls.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { Callable } from '../../../core/rpc/rpc.ts';
-import { Backoff, sleep } from '../../../host/wait.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
 
 export interface UpstreamOptions {
   readonly endpoints: readonly string[];

@@ -12,10 +12,10 @@ import { FILE_BYTES_MAX, FILES_MAX, FilesBackend } from '../../../confd/keys/bac
 import { ListedKeys } from '../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend } from '../../../confd/keys/backends/redis.ts';
 import { redisNode } from '../../../confd/program/open-keys.ts';
-import { DEPTH_MAX } from '../../../formats/depth.ts';
-import { parseValues } from '../../../formats/value-file.ts';
-import { silentLogger } from '../../../host/log.ts';
-import { SETTLE_MS, settled } from '../../../host/settled.ts';
+import { DEPTH_MAX } from '../../../lib/formats/depth.ts';
+import { parseValues } from '../../../lib/formats/value-file.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { SETTLE_MS, settled } from '../../../lib/host/settled.ts';
 
 const values = (text: string | Buffer, name = 'values.yaml') =>
   Object.fromEntries(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text));

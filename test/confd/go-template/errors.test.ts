@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { GoTemplateError } from '../../../go-template/errors.ts';
-import { NESTING_MAX } from '../../../go-template/parser.ts';
+import { GoTemplateError } from '../../../lib/go-template/errors.ts';
+import { NESTING_MAX } from '../../../lib/go-template/parser.ts';
 import { render } from './render.ts';
 
 /** Template, and the place and text of its error. The places are the same as in Go; columns count from 1. */

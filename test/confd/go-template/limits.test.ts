@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../go-template/budget.ts';
-import { GoTemplateError } from '../../../go-template/errors.ts';
-import { TEMPLATE_DEPTH_MAX } from '../../../go-template/executor.ts';
+import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../lib/go-template/budget.ts';
+import { GoTemplateError } from '../../../lib/go-template/errors.ts';
+import { TEMPLATE_DEPTH_MAX } from '../../../lib/go-template/executor.ts';
 import { runs } from '../../support/tier.ts';
 import { render } from './render.ts';
 

@@ -1,7 +1,7 @@
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
-import { GoTemplate } from '../../../go-template/template.ts';
-import { bytesToText } from '../../../text/byte-text.ts';
+import { GoTemplate } from '../../../lib/go-template/template.ts';
+import { bytesToText } from '../../../lib/text/byte-text.ts';
 import { keys } from './expected.ts';
 
 /** Tuesday, 14 November 2023, 22:13:20.123 UTC. */

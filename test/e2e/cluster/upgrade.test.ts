@@ -1,5 +1,5 @@
 import { afterAll, expect, it } from 'vitest';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';

@@ -8,7 +8,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import type { WatchPlace } from './timeline.ts';
 
 const CONNECT_MS = 300;

@@ -5,7 +5,7 @@ import { Client } from '../../../client/client.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { Ledger, WatchRecord } from '../../support/ledger.ts';
 import { findPeer } from '../../support/peers.ts';

@@ -12,7 +12,7 @@ import { externalRoutes } from '../../../registrator/consul/external.ts';
 import { openKv } from '../../../registrator/consul/kv/open.ts';
 import { leaderCheck } from '../../../registrator/consul/quorum.ts';
 import { Waits } from '../../../registrator/consul/waits.ts';
-import { Catalog } from '../../../registrator/dns/catalog.ts';
+import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import type { HttpAddress } from '../../../registrator/operate/serve.ts';
 import { recordingLog } from '../store.ts';
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../host/log.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
 import { ownForm } from '../../../registrator/api/registration.ts';
 import { REGISTRATIONS_MAX, Registrations } from '../../../registrator/api/registrations.ts';
 import { consulForm } from '../../../registrator/consul/form.ts';

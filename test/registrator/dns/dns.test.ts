@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { decode, encode, type Packet, type RecordType } from 'dns-packet';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Catalog } from '../../../registrator/dns/catalog.ts';
+import type { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { readQuery, UDP_BYTES_MAX } from '../../../registrator/dns/message.ts';
 import { CLIENT_RATE, CLIENTS_MAX, RateLimit } from '../../../registrator/dns/rate-limit.ts';
 import { type DnsServer, QUERY_BYTES_MAX, serveDns, TCP_CONNECTIONS_MAX } from '../../../registrator/dns/server.ts';

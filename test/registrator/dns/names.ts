@@ -2,8 +2,8 @@
 import type { WatchItem } from '../../../client/api.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { silentLogger } from '../../../host/log.ts';
-import { Catalog } from '../../../registrator/dns/catalog.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { Catalog } from '../../../registrator/catalog/catalog.ts';
 
 export const ROOT = '/catalog/';
 const FIRST_REVISION = 7;

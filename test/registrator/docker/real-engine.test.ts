@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { FAILURES_PREFIX } from '../../../records/failure.ts';
+import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { type RunningAgent, startAgent } from '../../../registrator/agent.ts';
 import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';

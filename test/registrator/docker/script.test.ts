@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { DockerEngine, EngineError } from '../../../host/docker/engine.ts';
+import { DockerEngine, EngineError } from '../../../lib/host/docker/engine.ts';
 import { containerScript } from '../../../registrator/docker/script.ts';
 import { dockerObstacle, type Engine, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type ContainerInspect, engineAddress, negotiate } from '../../../host/docker/engine.ts';
+import { type ContainerInspect, engineAddress, negotiate } from '../../../lib/host/docker/engine.ts';
 import { parseAddressRules } from '../../../registrator/address/rules.ts';
 import { parseTaggedRules } from '../../../registrator/address/tagged.ts';
 import { nanoseconds, signalNumber } from '../../../registrator/docker/container.ts';

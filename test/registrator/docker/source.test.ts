@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { BODY_BYTES_MAX, EVENT_CHARS_MAX, INSPECTIONS_MAX } from '../../../host/docker/engine.ts';
+import { BODY_BYTES_MAX, EVENT_CHARS_MAX, INSPECTIONS_MAX } from '../../../lib/host/docker/engine.ts';
 import {
   DockerSource,
   type DockerSourceOptions,

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { SwarmService } from '../../../host/docker/engine.ts';
+import type { SwarmService } from '../../../lib/host/docker/engine.ts';
 import { SwarmSource, type SwarmSourceOptions } from '../../../registrator/docker/swarm-source.ts';
 import { anyAddress } from '../../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../../registrator/health/heartbeats.ts';

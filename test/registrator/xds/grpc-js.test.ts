@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../host/log.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
 import { serveXds, type XdsServer } from '../../../registrator/xds/server.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 import { eventually } from '../wait.ts';

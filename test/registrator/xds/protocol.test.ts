@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GrpcStatus } from '../../../core/errors.ts';
-import { silentLogger } from '../../../host/log.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
 import { NAMES_MAX } from '../../../registrator/xds/client-stream.ts';
 import { Cluster, Listener } from '../../../registrator/xds/messages.ts';
 import { typeUrl } from '../../../registrator/xds/resources.ts';

@@ -1,0 +1,214 @@
+/**
+ * apply: makes the keys of a prefix equal to the files of a folder, for example of a git repository. Changes only what
+ * nobody else has changed, and deletes only what it has written itself.
+ */
+import type { Command } from 'commander';
+import type { KeyValue } from '../../client/index.ts';
+import { prefixRange } from '../../client/key.ts';
+import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { takesBytes } from '../input.ts';
+import { folderOf } from '../keys/children.ts';
+import { pagesOf } from '../keys/pages.ts';
+import { unsupported } from '../output/print.ts';
+import { shownKey } from '../state/change-text.ts';
+import { ChangeWriter } from '../state/change-writer.ts';
+import type { Change, Wanted } from '../state/changes.ts';
+import { DIFFERS, plural, type ShowFlags, showPlan, writeChanges } from '../state/plan.ts';
+import { integer } from '../v3/numbers.ts';
+import { showConflicts } from './conflicts.ts';
+import { type Decision, decide } from './decide.ts';
+import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
+import { OWN_PREFIX, Ownership } from './ownership.ts';
+import { nameOf, publishRelease } from '../releases/publication.ts';
+import { showOutcome } from '../releases/publish-report.ts';
+import { publishAgain, startTrial } from '../releases/publishing.ts';
+import { driftOf, situationOf } from '../releases/release-plan.ts';
+import { refuseMisfits } from '../schema/schema-check.ts';
+import { holdCanary, withoutCanary } from '../releases/canary.ts';
+
+interface ApplyFlags extends FolderFlags, ShowFlags {
+  prefix: string;
+  name: string;
+  plan?: boolean;
+  prune?: boolean;
+  force?: boolean;
+  canary?: string;
+  everyoneAfter?: string;
+  maxTxnOps: number;
+}
+
+/** Changes between two updates of the progress bar. */
+const CHANGES_AT_ONCE = 500;
+
+export function addApplyCommand(program: Command, context: Context): void {
+  const command = takesBytes(program.command('apply [args...]'), { options: ['prefix'] })
+    .usage('<folder> --prefix <prefix> [options]')
+    .description('Makes the keys of a prefix equal to the files of a folder')
+    .requiredOption('--prefix <prefix>', 'prefix of the keys; ends with a slash, which is added if missing')
+    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
+    .option('--prune', 'delete keys that apply has written and that are no longer in the folder')
+    .option('--force', 'overwrite and delete also what others have changed')
+    .option('--canary <which>', 'with -m: first for some programs: 2, 10%, zone=a or instance=web-2')
+    .option('--everyone-after <time>', 'then for everyone, such as 10m, or for nobody if one refuses it')
+    .option('--name <name>', 'distinguishes several folders that are applied to the same prefix', 'default');
+  folderFlags(command)
+    .option('--all', 'show all changes, not only the first 50')
+    .option('--keys-only', 'show no values, which may be secrets')
+    .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
+    .addHelpText(
+      'after',
+      `
+Each file is a key: DIR/web/port is PREFIX/web/port. Hidden files and backups of
+editors are left out. Nothing is changed if another client has changed one of
+the keys since the last apply; --force overwrites such changes. With a reason
+(-m), the result is a release: rosterctl config publish --help
+
+Examples:
+  $ rosterctl apply config/prod --prefix /config/prod/ --plan
+  $ rosterctl apply config/prod --prefix /config/prod/ --prune -m "New ports"
+  $ rosterctl apply values.yaml --flatten --prefix /config/web/`,
+    )
+    .action((args: string[], flags: ApplyFlags) => apply(context, args, flags));
+}
+
+async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {
+  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  if (args.length !== 1) throw new CommandError('apply needs one folder', Exit.BAD_ARGUMENTS);
+  if (flags.name === '' || flags.name.includes('/')) {
+    throw new CommandError('--name is a word without slashes', Exit.BAD_ARGUMENTS);
+  }
+  checkTrial(context, flags);
+  const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
+  const wanted = await readFolder(args[0]!, prefix, flags);
+  const reserved = wanted.find(({ key }) => key.startsWith(OWN_PREFIX));
+  if (reserved !== undefined) {
+    throw new CommandError(`${shownKey(reserved.key)}: keys below ${OWN_PREFIX} are Roster's own`, Exit.INVALID_INPUT);
+  }
+  if (wanted.length === 0 && flags.prune === true && flags.force !== true && flags.plan !== true) {
+    const failure = new CommandError(`${args[0]!} has no files: nothing was deleted`);
+    failure.hint = 'if that is no mistake, --force deletes all keys that apply has written';
+    throw failure;
+  }
+  const ownership = new Ownership(flags.name, prefix);
+  context.because(`applied from ${args[0]!}`);
+  const decision = await decisionOf(context, prefix, wanted, ownership, flags);
+  const { changes, conflicts, records } = decision;
+  const { maxTxnOps } = flags;
+  const writer = new ChangeWriter(context.client, context.call, maxTxnOps, (change) => ownership.recorded(change));
+  const whole = writer.joinAll(changes);
+  await showPlan(
+    context,
+    {
+      keys: wanted.length,
+      steps: () => [{ changes, unchanged: decision.unchanged }],
+      notes: () => notesOf(decision, whole),
+    },
+    flags,
+  );
+  showConflicts(context, conflicts, flags);
+  await refuseMisfits(context, changes);
+  if (flags.plan === true) {
+    context.print('Plan only: nothing was changed.');
+    if (changes.length + conflicts.length > 0) context.exitCode = DIFFERS;
+    return;
+  }
+  if (conflicts.length > 0) {
+    const failure = new CommandError(`nothing was changed, because of ${plural(conflicts.length, 'conflict')}`);
+    failure.hint = 'copy the changes of others into the folder, or overwrite them with --force';
+    throw failure;
+  }
+  if (context.globals.message !== '') await release(context, prefix, changes, flags);
+  else if (changes.length > 0) await writeChanges(context, inParts(changes), writer, changes.length);
+  else context.print('Nothing to change.');
+  // A record that another run has changed meanwhile is right already.
+  const recordWriter = new ChangeWriter(context.client, context.call, maxTxnOps);
+  await recordWriter.write(records);
+  await recordWriter.finish();
+}
+
+function checkTrial({ globals }: Context, { canary, everyoneAfter }: ApplyFlags): void {
+  if (canary !== undefined && globals.message === '') {
+    throw new CommandError('--canary tries a release, which needs a reason: -m TEXT', Exit.BAD_ARGUMENTS);
+  }
+  if (everyoneAfter !== undefined && canary === undefined) throw withoutCanary();
+}
+
+/** Makes the changes as a release: with a reason, `apply` publishes. */
+async function release(
+  context: Context,
+  prefix: ByteString,
+  changes: readonly Change[],
+  flags: ApplyFlags,
+): Promise<void> {
+  const situation = await situationOf(context, prefix);
+  const { configuration, pairs, current, isDamaged } = situation;
+  if (current !== undefined && !isDamaged && changes.length + driftOf(situation).length === 0) {
+    context.print('Nothing to change.');
+    return;
+  }
+  const { name: applied, canary, everyoneAfter } = flags;
+  const { message } = context.globals;
+  const draft = { configuration, pairs, changes, message, by: nameOf(context), again: undefined, applied };
+  if (canary === undefined) {
+    const number = await publishRelease(context, draft);
+    if (number === undefined) throw overtaken(prefix);
+    context.print(`Release ${number} of ${shownKey(prefix)}: for everyone.`);
+    return;
+  }
+  const begin = async (lease: bigint): Promise<number> => {
+    // The plan has been shown.
+    const plan = { changes: [], conflicts: [], drifted: [] };
+    const outcome = await startTrial(context, draft, plan, { canary, lease });
+    if (outcome === undefined) throw overtaken(prefix);
+    showOutcome(context, prefix, outcome, flags);
+    return outcome.release;
+  };
+  if (everyoneAfter === undefined) await begin(0n);
+  else {
+    const end = (number: number) => publishAgain(context, prefix, number);
+    await holdCanary(context, prefix, everyoneAfter, { begin, end });
+  }
+}
+
+function overtaken(prefix: ByteString): CommandError {
+  const failure = new CommandError(`${shownKey(prefix)} has changed since the plan was made: nothing was changed`);
+  failure.hint = 'run the command again to see what is different now';
+  return failure;
+}
+
+/** Reads the store at one revision and compares it with the folder. */
+async function decisionOf(
+  context: Context,
+  prefix: ByteString,
+  wanted: readonly Wanted[],
+  ownership: Ownership,
+  { prune, force }: ApplyFlags,
+): Promise<Decision> {
+  const range = prefixRange(fromByteString(prefix));
+  const { header } = await context.client.range({ ...range, count_only: true }, context.call);
+  const revision = header?.revision ?? 0;
+  const owned = await ownership.read(context, revision);
+  const concerned = new Set([...owned.keys(), ...wanted.map(({ key }) => key)]);
+  const present = new Map<ByteString, KeyValue>();
+  for await (const { kvs } of pagesOf(context.client, range, revision, context.call)) {
+    for (const pair of kvs) if (concerned.has(pair.key)) present.set(pair.key, pair);
+  }
+  return decide({ wanted, present, owned, ownership, prune: prune === true, force: force === true });
+}
+
+function notesOf({ changes, left, foreign }: Decision, whole: boolean): string[] {
+  const notes: string[] = [];
+  if (left > 0) notes.push(`No longer in the folder: ${plural(left, 'key')}; --prune deletes what apply has written.`);
+  if (foreign > 0) notes.push(`Kept, because apply has not written them: ${plural(foreign, 'key')}`);
+  if (!whole && changes.length > 0) {
+    notes.push('The changes do not fit into one transaction: meanwhile, readers can see a part of them.');
+  }
+  return notes;
+}
+
+function* inParts(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {
+  for (let at = 0; at < changes.length; at += CHANGES_AT_ONCE) {
+    yield { changes: changes.slice(at, at + CHANGES_AT_ONCE) };
+  }
+}

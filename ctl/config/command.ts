@@ -1,0 +1,139 @@
+/**
+ * config show: the options that result from several prefixes, of which the last one with an option wins. The same as
+ * `client.config` of the client library.
+ */
+import type { Command } from 'commander';
+import { isOption } from '../../client/config/layers.ts';
+import type { KeyValue } from '../../client/index.ts';
+import { prefixRange } from '../../client/key.ts';
+import { type ByteString, byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { folderOf } from '../keys/children.ts';
+import { pagesOf } from '../keys/pages.ts';
+import { fieldLine, quotedLine } from '../output/fields.ts';
+import { printListing } from '../output/print.ts';
+import { valueJson } from '../output/text.ts';
+import { AT_TEXT, revisionFor } from '../past/at.ts';
+import { shownKey, shownValue } from '../state/change-text.ts';
+import { widthOf } from '../state/plan.ts';
+import { integer } from '../v3/numbers.ts';
+import { addPublishCommand } from '../releases/publish.ts';
+import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
+import { addSchemaCommand } from '../schema/schema.ts';
+import { addSealCommand } from './seal.ts';
+import { addStatusCommand } from '../releases/status.ts';
+
+interface Option {
+  /** The key without the prefix of its layer. */
+  key: ByteString;
+  value: Uint8Array;
+  /** The layers that have it, the effective one last. */
+  layers: ByteString[];
+}
+
+interface ShowFlags {
+  origin?: boolean;
+  rev: number;
+  at?: string;
+}
+
+export function addConfigCommand(program: Command, context: Context): void {
+  const config = program.command('config').description('Publishes releases of a configuration, and shows its options');
+  addPublishCommand(config, context);
+  addStatusCommand(config, context);
+  addSchemaCommand(config, context);
+  addSealCommand(config, context);
+  config
+    .command('show [args...]')
+    .usage('<prefix>... [options]')
+    .description('Merges prefixes; an option of a later one overrides those of earlier ones')
+    .option('--origin', 'show which prefix each value comes from, and which ones it overrides')
+    .option('--rev <n>', 'revision to read at; 0 for the current one', integer('rev'), 0)
+    .option('--at <time>', AT_TEXT)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ rosterctl config show /config/common/ /config/web/prod/ --origin
+  $ rosterctl config show /config/common/ /config/web/ -w json`,
+    )
+    .action((args: string[], flags: ShowFlags) => show(context, args, flags));
+}
+
+async function show(context: Context, args: readonly string[], flags: ShowFlags): Promise<void> {
+  if (args.length === 0) throw new CommandError('config show needs at least one prefix', Exit.BAD_ARGUMENTS);
+  const releases = await Promise.all(args.map((arg) => releaseAt(context, arg)));
+  const layers = args.map((arg, i) => releases[i]?.prefix ?? folderOf({ prefix: arg, separator: '/' }));
+  const released = new Map(releases.flatMap((release) => (release === undefined ? [] : [[release.prefix, release]])));
+  const options = await merged(context, layers, await revisionFor(context, flags.at, flags.rev), released);
+  if (options.length === 0) context.warn(`there are no options below ${layers.map(shownKey).join(' and ')}`);
+  const rows = options.map(({ key, value, layers: sources }) => {
+    const [origin, ...overridden] = sources.map((layer) => byteStringToUtf8(layer)).reverse();
+    return { key, value, origin: origin!, overridden };
+  });
+  const width = widthOf(context);
+  printListing(context, {
+    head: flags.origin === true ? ['option', 'value', 'origin', 'overrides'] : ['option', 'value'],
+    rows: rows.map(({ key, value, origin, overridden }) => [
+      shownKey(key),
+      shownValue(value, width),
+      ...(flags.origin === true ? [origin, overridden.join(' ')] : []),
+    ]),
+    fields: () =>
+      rows.flatMap(({ key, value, origin }) => [
+        quotedLine('Option', fromByteString(key)),
+        quotedLine('Value', value),
+        fieldLine('Origin', origin),
+        '',
+      ]),
+    json: () =>
+      JSON.stringify(
+        Object.fromEntries(
+          rows.map(({ key, value, origin, overridden }) => [
+            byteStringToUtf8(key),
+            flags.origin === true ? { value: valueJson(value), origin, overrides: overridden } : valueJson(value),
+          ]),
+        ),
+      ),
+    simple: () => {
+      for (const { key, value, origin, overridden } of rows) {
+        const start = `${shownKey(key)} = `;
+        context.print(start + shownValue(value, Math.max(width - start.length, 12)));
+        if (flags.origin !== true) continue;
+        const over = overridden.length === 0 ? '' : `, overrides ${overridden.join(', ')}`;
+        context.print(`    ${origin}${over}`);
+      }
+    },
+  });
+}
+
+/** Reads all layers at one revision. Options are sorted by key. */
+async function merged(
+  context: Context,
+  layers: readonly ByteString[],
+  at: number,
+  released: ReadonlyMap<ByteString, Released>,
+): Promise<Option[]> {
+  const options = new Map<ByteString, Option>();
+  const add = (layer: ByteString, pairs: readonly KeyValue[]) => {
+    for (const { key, value } of pairs) {
+      if (!isOption(key, layer, layers)) continue;
+      const option = key.slice(layer.length);
+      const earlier = options.get(option)?.layers ?? [];
+      options.set(option, { key: option, value, layers: [...earlier, layer] });
+    }
+  };
+  let revision = at;
+  for (const layer of layers) {
+    const release = released.get(layer);
+    if (release !== undefined) {
+      add(layer, pairsOf(release.record, layer));
+      continue;
+    }
+    for await (const page of pagesOf(context.client, prefixRange(fromByteString(layer)), revision, context.call)) {
+      ({ revision } = page);
+      add(layer, page.kvs);
+    }
+  }
+  return [...options.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+}

@@ -1,0 +1,78 @@
+/**
+ * failing: tells which instances of services fail and why, and which files cannot be written. Reads the records of
+ * agents and renderers (`model/`), so it works with any etcd.
+ */
+import type { Command } from 'commander';
+import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
+import { PUBLISHED_PREFIX, publishingNode, readPublished } from '../../model/renderer-report.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { unsupported } from '../output/print.ts';
+import { readRecords } from '../keys/read-records.ts';
+
+/** Something that fails, on some host. */
+interface Trouble {
+  readonly kind: 'service' | 'file';
+  readonly name: string;
+  readonly id?: string;
+  readonly host: string;
+  readonly address?: string | undefined;
+  readonly since?: string | undefined;
+  readonly reasons: readonly string[];
+}
+
+export function addFailingCommand(program: Command, context: Context): void {
+  program
+    .command('failing [service]')
+    .description('Shows which services and files fail, and why')
+    .addHelpText(
+      'after',
+      '\nAgents from release 0.2.0 tell why services fail, and renderers with\n--publish why files do.\nExit code 0: nothing fails, 1: something fails.\n\nExample:\n  $ rosterctl failing shop',
+    )
+    .action((service: string | undefined) => failing(context, service));
+}
+
+async function failing(context: Context, service: string | undefined): Promise<void> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (service?.includes('/') || service === '') {
+    throw new CommandError('failing takes the name of one service', Exit.BAD_ARGUMENTS);
+  }
+  const prefix = `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`;
+  const instances = await readRecords(context, prefix, instance);
+  const files = service === undefined ? await readRecords(context, PUBLISHED_PREFIX, file) : [];
+  const troubles = [...instances, ...files.flat()];
+  if (format === 'json') context.print(JSON.stringify(troubles));
+  else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
+  if (troubles.length > 0) throw new CommandError('');
+  if (format === 'simple')
+    context.print(`No agent reports a failing ${service === undefined ? 'service' : 'instance'}.`);
+}
+
+function instance(key: string, text: string): Trouble | undefined {
+  const record = readFailure(text);
+  if (record === undefined) return undefined;
+  const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
+  const { host, address, since, checks } = record;
+  const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
+  return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
+}
+
+/** Empty if the file is not failing. */
+function file(key: string, text: string): Trouble[] | undefined {
+  const record = readPublished(text);
+  if (record === undefined) return undefined;
+  const { state, dest, resource, error = '', failedAt: since } = record;
+  if (state !== 'failed') return [];
+  return [{ kind: 'file', name: dest ?? resource, host: publishingNode(key), since, reasons: [error] }];
+}
+
+function linesOf({ name, id, host, address, since, reasons }: Trouble): string[] {
+  const place = address === undefined ? '' : ` at ${address}`;
+  const head = `${id === undefined ? name : `${name}/${id}`}${place} on ${host}${since === undefined ? '' : ` since ${since}`}`;
+  return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
+}
+
+/** Anybody with write permission could have written the record, and a terminal obeys control characters. */
+function printable(text: string): string {
+  return text.replace(/\p{Cc}/gu, ' ').trimEnd();
+}

@@ -1,0 +1,72 @@
+/** The options of `config publish`: NAME=VALUE, --delete NAME, or names to copy with --from. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { shownKey } from '../state/change-text.ts';
+import { configurationOf, type Place, pairsIn, pairsOf, placeOf, releaseOf } from './releases.ts';
+
+export interface EditFlags {
+  delete: string[];
+  from?: string;
+}
+
+export type Edits = ReadonlyMap<ByteString, Uint8Array | undefined>;
+
+/** The options that a command line changes: keys with their new value, or undefined to delete them. */
+export async function editsOf(
+  context: Context,
+  prefix: ByteString,
+  args: readonly string[],
+  { delete: deleted, from }: EditFlags,
+): Promise<Edits> {
+  const values = new Map<ByteString, Uint8Array | undefined>();
+  const add = (option: string, value: Uint8Array | undefined) => {
+    const key = prefix + textToByteString(option);
+    if (option === '') throw new CommandError('an option has no name', Exit.BAD_ARGUMENTS);
+    if (option.startsWith('/')) {
+      throw new CommandError(`${option}: names are those below ${shownKey(prefix)}`, Exit.BAD_ARGUMENTS);
+    }
+    if (values.has(key)) throw new CommandError(`${option} is given twice`, Exit.BAD_ARGUMENTS);
+    values.set(key, value);
+  };
+  for (const option of deleted) add(option, undefined);
+  if (from !== undefined) {
+    for (const [option, value] of await copied(context, placeOf(from), args)) add(option, value);
+    return values;
+  }
+  for (const argument of args) {
+    const at = argument.indexOf('=');
+    if (at < 0) throw new CommandError(`${argument}: expected NAME=VALUE`, Exit.BAD_ARGUMENTS);
+    add(argument.slice(0, at), textToBytes(argument.slice(at + 1)));
+  }
+  return values;
+}
+
+/** The options of another configuration with these names. Each must match something. */
+async function copied(
+  context: Context,
+  place: Place,
+  names: readonly string[],
+): Promise<ReadonlyMap<string, Uint8Array>> {
+  if (names.length === 0) {
+    throw new CommandError('--from needs the names to copy: environments differ on purpose', Exit.BAD_ARGUMENTS);
+  }
+  const { prefix, release } = place;
+  const pairs =
+    release === undefined
+      ? (await pairsIn(context, await configurationOf(context, prefix))).values()
+      : pairsOf(await releaseOf(context, prefix, release), prefix);
+  const options = Array.from(pairs, ({ key, value }) => [key.slice(prefix.length), value] as const);
+  const found = new Map<string, Uint8Array>();
+  for (const name of names) {
+    const wanted = textToByteString(name);
+    const matches = options.filter(([option]) =>
+      wanted.endsWith('*') ? option.startsWith(wanted.slice(0, -1)) : option === wanted,
+    );
+    if (matches.length === 0) {
+      throw new CommandError(`${shownKey(prefix)} has no ${shownKey(wanted)}`, Exit.INVALID_INPUT);
+    }
+    for (const [option, value] of matches) found.set(byteStringToText(option), value);
+  }
+  return found;
+}

@@ -1,0 +1,93 @@
+/** The releases of a configuration for `history`: which one everyone runs, who published each, when and why. */
+import { authorsOf } from '../../client/history/authors.ts';
+import type { Author } from '../../client/index.ts';
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
+import type { Context } from '../context.ts';
+import { keyJson } from '../output/text.ts';
+import { shownWho, wrapped } from '../past/history-table.ts';
+import { shortTime } from '../past/time.ts';
+import { shownKey } from '../state/change-text.ts';
+import { widthOf } from '../state/plan.ts';
+import { driftOf, situationOf } from './release-plan.ts';
+import { configurationOf, releasesOf } from './releases.ts';
+
+interface Row {
+  readonly release: number;
+  readonly author: Author;
+  readonly message: string;
+  readonly again: number | undefined;
+  readonly current: boolean;
+  /** For whom it is or was; '' for everyone. */
+  readonly only: string;
+}
+
+const GAP = '  ';
+
+/** Returns false, and prints nothing, if the prefix has no releases, or the user may not read them. */
+export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
+  try {
+    if ((await configurationOf(context, prefix)).record === undefined) return false;
+  } catch (error) {
+    if (error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED) return false;
+    throw error;
+  }
+  const situation = await situationOf(context, prefix);
+  const found = await releasesOf(context, prefix, situation.configuration.revision);
+  const authors = await authorsOf(
+    context.client,
+    // The end of a trial writes the record again, perhaps by somebody else.
+    found.map(([, , { key, create_revision }]) => ({ key, mod_revision: create_revision })),
+    context.call,
+  );
+  const rows = found.map(([release, { message, by, at, again, canary = '', ended }], i): Row => {
+    const known = authors[i]!;
+    // Another store than Roster knows only what the record says.
+    const author = known.time === undefined ? { ...known, time: new Date(at), name: by, kind: 'claimed' } : known;
+    const current = release === situation.configuration.record!.release;
+    const isTried = situation.configuration.canary?.release === release;
+    const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isTried ? '' : ', ended'}`;
+    return { release, author: author as Author, message, again, current, only };
+  });
+  const drifted = driftOf(situation);
+  if (context.globals.format === 'json') printJson(context, prefix, rows, drifted);
+  else printTable(context, prefix, rows, drifted);
+  return true;
+}
+
+function printTable(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
+  const now = new Date();
+  const cells = rows.map(({ release, author, current, only }) => [
+    `${current ? '* ' : ''}${release}`,
+    shortTime(author.time!, now),
+    shownWho(author),
+    only || 'everyone',
+  ]);
+  const head = ['RELEASE', 'WHEN', 'WHO', 'FOR'];
+  const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
+  const start = (row: readonly string[]) =>
+    row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
+  const indent = start(['', '', '', '']);
+  context.print(`${start(head)}WHY`);
+  for (const [i, { message, again }] of rows.entries()) {
+    const why = [message, again === undefined ? '' : `(release ${again} again)`]
+      .filter((text) => text !== '')
+      .join(' ');
+    const [first = '', ...more] = wrapped(why, Math.max(widthOf(context) - indent.length, 12));
+    context.print((start(cells[i]!) + first).trimEnd());
+    for (const line of more) context.print(indent + line);
+  }
+  context.print('');
+  if (drifted.length > 0) context.print(`Changed since, without a release: ${drifted.map(shownKey).join(', ')}`);
+  context.print(`* runs everywhere. Changes of single keys: rosterctl history ${shownKey(prefix)} --changes`);
+}
+
+function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
+  const name = (key: ByteString) => keyJson(byteStringToText(key));
+  const releases = rows.map(({ release, author: { time, name: by }, message, again, current, only }) => {
+    const more = { ...(again !== undefined && { again }), ...(only !== '' && { only }) };
+    return { release, at: time!.toISOString(), by, message, ...more, current };
+  });
+  context.print(JSON.stringify({ prefix: name(prefix), releases, changed: drifted.map(name) }));
+}

@@ -1,0 +1,124 @@
+/** Checks values against the schemas of a store before they are written, also where the store cannot. */
+import { createContext, Script } from 'node:vm';
+import type { KeyValue } from '../../client/index.ts';
+import { prefixRange } from '../../client/key.ts';
+import { RosterError } from '../../core/errors.ts';
+import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
+import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../lib/formats/schema/refusal.ts';
+import { Schema, SchemaError } from '../../lib/formats/schema/schema.ts';
+import { nearestPrefix, SCHEMAS_PREFIX, unfitPrefix } from '../../model/schemas/schema.ts';
+import { CommandError, type Context } from '../context.ts';
+import { schemaHint } from '../hints.ts';
+import { pagesOf } from '../keys/pages.ts';
+import { shownKey } from '../state/change-text.ts';
+import type { Change } from '../state/changes.ts';
+import { plural } from '../state/plan.ts';
+
+/** Limit on the values that do not fit and are named. */
+const NAMED_MAX = 20;
+
+export type Pair = Pick<KeyValue, 'key' | 'value'>;
+
+/** The prefixes that have a schema. */
+export async function schemaPrefixes({ client, call }: Context): Promise<Set<ByteString>> {
+  const prefixes = new Set<ByteString>();
+  for await (const { kvs } of pagesOf(client, prefixRange(fromByteString(SCHEMAS_PREFIX)), 0, call, {
+    keys_only: true,
+  })) {
+    for (const { key } of kvs) prefixes.add(key.slice(SCHEMAS_PREFIX.length));
+  }
+  return new Set([...prefixes].filter((prefix) => unfitPrefix(prefix) === undefined));
+}
+
+/** The stored schema of exactly this prefix. */
+export async function storedSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
+  return (await client.range({ key: SCHEMAS_PREFIX + prefix }, call)).kvs[0]?.value;
+}
+
+/** The values that do not fit. Only the first are named. */
+export class Misfits {
+  count = 0;
+  readonly #lines: string[] = [];
+  /** Only a script can have a time limit; it also ends the functions that the script calls. */
+  readonly #script = new Script('check()');
+  readonly #globals = createContext({});
+
+  async check(prefix: ByteString, schema: Schema, pairs: readonly Pair[]): Promise<void> {
+    // Most commands meet no schema.
+    const { brokenRule } = await import('../../lib/formats/schema/check.ts');
+    for (const { key, value } of pairs) {
+      const rule = this.#inTime(() => brokenRule(schema, key.slice(prefix.length), toByteString(value)), value.length);
+      if (rule === undefined) continue;
+      // Each further value could take as long.
+      if (rule === TOO_SLOW) throw new CommandError(refusalText(key, rule, prefix));
+      if (++this.count <= NAMED_MAX) this.#lines.push(refusalText(key, rule));
+    }
+  }
+
+  show({ io }: Context): void {
+    const more = this.count > NAMED_MAX ? [`and ${this.count - NAMED_MAX} more`] : [];
+    for (const line of [...this.#lines, ...more]) io.stderr.write(`! ${line}\n`);
+  }
+
+  /** Such as `2 values do not fit`. */
+  get summary(): string {
+    return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not fit`;
+  }
+
+  #inTime(check: () => string | undefined, bytes: number): string | undefined {
+    this.#globals.check = check;
+    try {
+      return this.#script.runInContext(this.#globals, { timeout: CHECK_MS_MAX + readingMs(bytes) }) as
+        | string
+        | undefined;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return TOO_SLOW;
+      throw error;
+    }
+  }
+}
+
+/** Throws a CommandError if a new value does not fit its schema, so that no part of the changes is made. */
+export async function refuseMisfits(context: Context, changes: readonly Change[], isWayBack = false): Promise<void> {
+  const pairs = changes.flatMap(({ after }) => after ?? []);
+  if (pairs.length === 0) return;
+  const prefixes = await readable(context);
+  const groups = new Map<ByteString, Pair[]>();
+  for (const pair of pairs) {
+    const prefix = nearestPrefix(pair.key, prefixes);
+    if (prefix !== undefined) (groups.get(prefix) ?? groups.set(prefix, []).get(prefix)!).push(pair);
+  }
+  for (const [prefix, group] of groups) {
+    const stored = await storedSchema(context, prefix);
+    if (stored === undefined) continue;
+    const misfits = new Misfits();
+    await misfits.check(prefix, parsed(prefix, stored), group);
+    if (misfits.count === 0) continue;
+    misfits.show(context);
+    const name = shownKey(prefix);
+    const failure = new CommandError(`${misfits.summary} the schema of ${name}: nothing was changed`);
+    failure.hint = isWayBack ? `first remove the schema: rosterctl config schema ${name} --delete` : schemaHint(name);
+    throw failure;
+  }
+}
+
+/** A user who may not read schemas leaves the check to the store. */
+async function readable(context: Context): Promise<Set<ByteString>> {
+  try {
+    return await schemaPrefixes(context);
+  } catch (error) {
+    if (error instanceof RosterError && error.code === 'PermissionDenied') return new Set();
+    throw error;
+  }
+}
+
+function parsed(prefix: ByteString, stored: Uint8Array): Schema {
+  try {
+    return Schema.parse(Buffer.from(stored).toString());
+  } catch (error) {
+    if (!(error instanceof SchemaError)) throw error;
+    const failure = new CommandError(`the schema of ${shownKey(prefix)} is not valid: ${error.message}`);
+    failure.hint = schemaHint(shownKey(prefix));
+    throw failure;
+  }
+}

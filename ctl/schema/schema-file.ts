@@ -1,0 +1,48 @@
+/** Reads the file of a JSON Schema, as JSON or YAML. */
+import { createReadStream } from 'node:fs';
+import { decodeText } from '../../core/util/decode-text.ts';
+import { formatOf } from '../../lib/formats/format-of.ts';
+import { parseJson } from '../../lib/formats/json.ts';
+import { Schema } from '../../lib/formats/schema/schema.ts';
+import { parseYaml } from '../../lib/formats/yaml.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { SCHEMA_BYTES_MAX } from '../../model/schemas/schema.ts';
+import { CommandError, Exit, type Io } from '../context.ts';
+import { readLimited } from '../limited-input.ts';
+
+/** Comments and indentation are not stored, so a file may be larger than a schema. */
+const FILE_BYTES_MAX = 16 * SCHEMA_BYTES_MAX;
+const TOO_LARGE = `a schema has at most ${SCHEMA_BYTES_MAX / 1024} KiB: give the folders below schemas of their own`;
+
+const FILE_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: 'there is no such file; name the prefix first, then the file',
+  EISDIR: 'this is a folder; name the file of the schema',
+};
+
+/** `text` is the JSON to store. */
+export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Schema; text: Uint8Array }> {
+  try {
+    const bytes = await readLimited(file === '-' ? io.stdin : createReadStream(file), FILE_BYTES_MAX);
+    if (bytes === undefined) throw new Error(TOO_LARGE);
+    const source = decodeText(bytes);
+    if (source.trim() === '') throw new Error('the file is empty');
+    const isJson = formatOf(file) === 'json' || source.trimStart().startsWith('{');
+    const data = isJson ? parseJson(source) : [...parseYaml(source)][0]?.data;
+    const forms = [JSON.stringify(data ?? null, undefined, 2), JSON.stringify(data ?? null)];
+    const text = forms.find((form) => Buffer.byteLength(form) <= SCHEMA_BYTES_MAX);
+    if (text === undefined) throw new Error(TOO_LARGE);
+    return { schema: withRules(Schema.parse(text)), text: Buffer.from(text) };
+  } catch (error) {
+    const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error);
+    throw new CommandError(`${file === '-' ? 'standard input' : file}: ${cause}`, Exit.INVALID_INPUT);
+  }
+}
+
+/** A file of values is a valid schema, too, and would allow everything. */
+function withRules(schema: Schema): Schema {
+  const { properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items } =
+    schema.root;
+  const rules = [properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items];
+  if (rules.some((rule) => rule !== undefined)) return schema;
+  throw new Error('it has no rule for any key; name them as in {"properties": {"port": {"type": "integer"}}}');
+}

@@ -1,0 +1,160 @@
+/** config schema: sets, shows and deletes the JSON Schema of a prefix. */
+import type { Command } from 'commander';
+import { prefixRange } from '../../client/key.ts';
+import { type ByteString, bytesEqual, fromByteString } from '../../core/util/bytes.ts';
+import type { Schema } from '../../lib/formats/schema/schema.ts';
+import { nearestPrefix, SCHEMAS_PREFIX, unfitPrefix } from '../../model/schemas/schema.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { takesBytes } from '../input.ts';
+import { folderOf } from '../keys/children.ts';
+import { pagesOf } from '../keys/pages.ts';
+import { unsupported } from '../output/print.ts';
+import { ProgressBar } from '../output/progress-bar.ts';
+import { shownKey } from '../state/change-text.ts';
+import { DIFFERS, plural } from '../state/plan.ts';
+import { Misfits, schemaPrefixes, storedSchema } from './schema-check.ts';
+import { readSchemaFile } from './schema-file.ts';
+
+/** Where the registrator writes by default, in each layout that has a default. */
+const SERVICE_PREFIXES = ['/services/', '/catalog/', '/skydns/'];
+
+interface SchemaFlags {
+  plan?: boolean;
+  delete?: boolean;
+  force?: boolean;
+}
+
+export function addSchemaCommand(config: Command, context: Context): void {
+  takesBytes(config.command('schema [args...]'), { args: [0, 1] })
+    .usage('[<prefix> [<file>]] [options]')
+    .description('Sets or shows the JSON Schema that values below a prefix must fit')
+    .option('--plan', 'check the values and set nothing; exit code 2 for a new schema')
+    .option('--delete', 'remove the schema')
+    .option('--force', 'set it also where services register')
+    .addHelpText(
+      'after',
+      `
+The store refuses every write that does not fit, from any client. A key is one
+of the schema's properties, and a folder an object with more of them. The file
+is JSON or YAML; - is standard input. Without a prefix, lists all schemas.
+
+Examples:
+  $ rosterctl config schema /config/web/ schema.json
+  $ rosterctl config schema /config/web/
+  $ rosterctl config schema /config/web/ --delete`,
+    )
+    .action((args: string[], flags: SchemaFlags) => run(context, args, flags));
+}
+
+async function run(context: Context, args: readonly string[], flags: SchemaFlags): Promise<void> {
+  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  const [name, file] = args;
+  const deletes = flags.delete === true;
+  if (args.length > 2 || (deletes && args.length !== 1) || (!deletes && flags.plan === true && file === undefined)) {
+    throw new CommandError('config schema takes a prefix, and a file or --delete', Exit.BAD_ARGUMENTS);
+  }
+  if (name === undefined) return list(context);
+  const prefix = folderOf({ prefix: name, separator: '/' });
+  if (file !== undefined) return set(context, prefix, file, flags);
+  const stored = await storedSchema(context, prefix);
+  if (stored === undefined) throw await noSchema(context, prefix);
+  if (!deletes) context.print(Buffer.from(stored).toString().trimEnd());
+  else if (flags.plan === true) planned(context);
+  else {
+    await context.client.deleteRange({ key: SCHEMAS_PREFIX + prefix }, context.call);
+    context.print(`Deleted the schema of ${shownKey(prefix)}.`);
+  }
+}
+
+async function list(context: Context): Promise<void> {
+  const prefixes = await schemaPrefixes(context);
+  if (prefixes.size === 0) context.warn('no prefix has a schema');
+  for (const prefix of prefixes) context.print(shownKey(prefix));
+}
+
+async function noSchema(context: Context, prefix: ByteString): Promise<CommandError> {
+  const failure = new CommandError(`${shownKey(prefix)} has no schema`);
+  // The user may lack the permission to list all schemas.
+  const outer = nearestPrefix(prefix, await schemaPrefixes(context).catch(() => new Set()));
+  if (outer !== undefined) failure.hint = `the schema of ${shownKey(outer)} applies to it`;
+  return failure;
+}
+
+function planned(context: Context): void {
+  context.print('Plan only: nothing was changed.');
+  context.exitCode = DIFFERS;
+}
+
+async function set(context: Context, prefix: ByteString, file: string, flags: SchemaFlags): Promise<void> {
+  const name = shownKey(prefix);
+  const unfit = unfitPrefix(prefix);
+  if (unfit !== undefined) throw new CommandError(`${name}: ${unfit}`, Exit.BAD_ARGUMENTS);
+  const { schema, text } = await readSchemaFile(context.io, file);
+  const before = await checkValues(context, prefix, schema, 0);
+  if (flags.force !== true) refuseAtServices(prefix, before.leased);
+  if (before.misfits.count > 0) {
+    before.misfits.show(context);
+    const failure = new CommandError(`${before.misfits.summary}: the schema was not set`);
+    failure.hint = 'change these values first, or the schema';
+    throw failure;
+  }
+  context.print(fitText(before.values));
+  const stored = await storedSchema(context, prefix);
+  if (stored !== undefined && bytesEqual(stored, text)) return context.print(`${name} has this schema already.`);
+  if (flags.plan === true) return planned(context);
+  await context.client.put(fromByteString(SCHEMAS_PREFIX + prefix), text, context.call);
+  context.print(
+    (await storeChecks(context))
+      ? `From now on, the store checks each write below ${name}.`
+      : 'This store cannot check writes. From now on, config publish and apply do.',
+  );
+  const { misfits } = await checkValues(context, prefix, schema, before.revision + 1);
+  if (misfits.count === 0) return;
+  misfits.show(context);
+  throw new CommandError(`the schema is set, but others wrote meanwhile: ${misfits.summary}`);
+}
+
+function fitText(values: number): string {
+  if (values === 0) return 'There are no values yet.';
+  return values === 1 ? 'The only value fits.' : `All ${plural(values, 'value')} fit.`;
+}
+
+/** Checks the values that were written at revision `since` or later, except those below a nearer schema. */
+async function checkValues(context: Context, prefix: ByteString, schema: Schema, since: number) {
+  const prefixes = (await schemaPrefixes(context)).add(prefix);
+  const result = { misfits: new Misfits(), values: 0, revision: 0, leased: undefined as ByteString | undefined };
+  const bar = new ProgressBar(context.io.stderr, 'checking');
+  try {
+    let read = 0;
+    for await (const page of pagesOf(context.client, prefixRange(fromByteString(prefix)), 0, context.call)) {
+      const own = page.kvs.filter((kv) => kv.mod_revision >= since && nearestPrefix(kv.key, prefixes) === prefix);
+      await result.misfits.check(prefix, schema, own);
+      result.values += own.length;
+      result.revision = page.revision;
+      result.leased ??= own.find(({ lease }) => lease !== 0n)?.key;
+      bar.show(read + page.kvs.length, read + page.left, (keys) => plural(keys, 'key'));
+      read += page.kvs.length;
+    }
+  } finally {
+    bar.end();
+  }
+  return result;
+}
+
+/** `leased`: a key below the prefix that has a lease, as those of services do. */
+function refuseAtServices(prefix: ByteString, leased: ByteString | undefined): void {
+  const known = SERVICE_PREFIXES.find((one) => prefix.startsWith(one));
+  if (known === undefined && leased === undefined) return;
+  const sign =
+    known === undefined ? `${shownKey(leased!)} has a lease, as services do` : `services register below ${known}`;
+  const failure = new CommandError(`${sign}: the schema was not set`);
+  failure.hint = 'one service that does not fit stops all registrations of its host; --force sets it anyway';
+  throw failure;
+}
+
+/** etcd and Roster 0.1.0 store a schema like any other key. */
+async function storeChecks({ client, call, globals }: Context): Promise<boolean> {
+  const status = await Promise.any(globals.endpoints.map((endpoint) => client.status(endpoint, call))).catch(() => {});
+  // With auth, etcd tells its status only to root.
+  return status?.roster !== undefined;
+}

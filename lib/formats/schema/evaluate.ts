@@ -1,0 +1,209 @@
+/**
+ * Applies a schema to one key. The folders of the key are objects of which one member is known, and its value is read
+ * as the type that the schema asks for. Only what is certainly wrong is a misfit.
+ */
+import { similarNames } from '../../../core/util/similar-names.ts';
+import { isObject } from '../../../model/json.ts';
+import { ENCRYPTED, isSealed } from '../../../model/config/sealed-text.ts';
+import type { Keywords, Rules } from './keywords.ts';
+import { declaredTypes, readingOf, type StoredValue, TYPE_WORDS, typeOf, wantedTypes } from './readings.ts';
+import { countRule, numberRule, stringRule } from './scalars.ts';
+import type { Schema } from './schema.ts';
+import { all, isMisfit, misfit, some, type Verdict, within, wrongType } from './verdict.ts';
+
+/** The rest of a key: at least one name, then the value. */
+export class KeyPath {
+  readonly names: readonly string[];
+  readonly value: StoredValue;
+
+  constructor(names: readonly string[], value: StoredValue) {
+    this.names = names;
+    this.value = value;
+  }
+}
+
+const SECRET = new RegExp(`^(?:${ENCRYPTED.source})\\s*$`);
+const INDEX = /^(?:0|[1-9]\d*)$/;
+/** Limit on the allowed values that a message lists. */
+const LISTED_MAX = 12;
+
+/** `subject` is a {@link KeyPath}, or a value of JSON. */
+export function evaluate(schema: Schema, rules: Rules, subject: unknown): Verdict {
+  if (typeof rules === 'boolean') return rules ? 'fits' : misfit('the schema allows nothing here');
+  if (typeof subject === 'string' && SECRET.test(subject)) return 'unknown';
+  const own = subject instanceof KeyPath ? ofFolder(schema, rules, subject) : ofValue(schema, rules, subject);
+  if (isMisfit(own)) return own;
+  const combined = all(ofCombinations(schema, rules, subject));
+  return combined === 'fits' ? own : combined;
+}
+
+function* ofCombinations(schema: Schema, rules: Keywords, subject: unknown): Generator<Verdict, void> {
+  const apply = (other: Rules = true) => evaluate(schema, other, subject);
+  const { $ref, allOf = [], anyOf, oneOf, not } = rules;
+  if ($ref !== undefined) yield apply(schema.target($ref));
+  for (const other of allOf) yield apply(other);
+  if (anyOf !== undefined) yield some(anyOf.map(apply));
+  if (oneOf !== undefined) {
+    const verdicts = oneOf.map(apply);
+    if (verdicts.filter((verdict) => verdict === 'fits').length > 1) yield misfit('more than one of "oneOf" fits');
+    yield verdicts.includes('unknown') ? 'unknown' : some(verdicts);
+  }
+  if (not !== undefined) {
+    const verdict = apply(not);
+    if (!isMisfit(verdict)) yield verdict === 'fits' ? misfit('the rule "not" forbids this value') : verdict;
+  }
+  if (rules.if !== undefined) {
+    const verdict = apply(rules.if);
+    if (verdict !== 'unknown') yield apply(verdict === 'fits' ? rules.then : rules.else);
+    else {
+      const either = some([apply(rules.then), apply(rules.else)]);
+      yield isMisfit(either) ? either : 'unknown';
+    }
+  }
+}
+
+// ---- keys
+
+/** Never fits for certain, because the other keys of the folder are unknown. */
+function ofFolder(schema: Schema, rules: Keywords, { names, value }: KeyPath): Verdict {
+  const name = names[0]!;
+  const types = declaredTypes(rules);
+  const isList = INDEX.test(name) && types?.includes('array') !== false;
+  const isMap = types?.includes('object') !== false;
+  if (!isList && !isMap) return wrongType(types.map((type) => `${TYPE_WORDS[type]} in place of a folder`));
+  const rest = new KeyPath(names.slice(1), value);
+  const inner = (member: Rules) =>
+    rest.names.length > 0 ? evaluate(schema, member, rest) : ofStored(schema, member, value);
+  const verdict = all([
+    isList ? ofIndex(rules, Number(name), inner) : 'fits',
+    isMap ? all(ofName(schema, rules, name, inner)) : 'fits',
+  ]);
+  return isMisfit(verdict) ? { rule: verdict.rule, path: verdict.path } : 'unknown';
+}
+
+function ofIndex(rules: Keywords, index: number, inner: (member: Rules) => Verdict): Verdict {
+  const tooMany = countRule(index + 1, 0, rules.maxItems, 'item');
+  return tooMany === undefined ? inner(itemRules(rules, index)) : misfit(tooMany);
+}
+
+function ofStored(schema: Schema, rules: Rules, stored: StoredValue): Verdict {
+  if (typeof rules === 'boolean' || SECRET.test(stored.bytes)) return evaluate(schema, rules, stored.bytes);
+  const types = new Set(wantedTypes(schema, rules));
+  const readings = Array.from(types.size > 0 ? types : (['string'] as const), (type) => readingOf(type, stored));
+  // A schema that asks for no type also accepts binary values.
+  if (types.size === 0 && 'expected' in readings[0]!) return evaluate(schema, rules, stored.bytes);
+  return some(readings.map((one) => ('value' in one ? evaluate(schema, rules, one.value) : wrongType([one.expected]))));
+}
+
+// ---- values
+
+function ofValue(schema: Schema, rules: Keywords, value: unknown): Verdict {
+  const type = typeOf(value);
+  const types = declaredTypes(rules);
+  if (types !== undefined && !types.includes(type) && !(type === 'integer' && types.includes('number'))) {
+    return wrongType(types.map((each) => TYPE_WORDS[each]));
+  }
+  return all(ofContent(schema, rules, value));
+}
+
+function* ofContent(schema: Schema, rules: Keywords, value: unknown): Generator<Verdict, void> {
+  if (rules.const !== undefined) yield ofChoice([rules.const], value);
+  if (rules.enum !== undefined) yield ofChoice(rules.enum, value);
+  if (typeof value === 'number') yield broken(numberRule(rules, value));
+  else if (typeof value === 'string') yield broken(stringRule(schema, rules, value), isSealed(value));
+  else if (Array.isArray(value)) yield* ofList(schema, rules, value);
+  else if (isObject(value)) yield* ofObject(schema, rules, value);
+}
+
+function broken(rule: string | undefined, isUnsure = false): Verdict {
+  return rule !== undefined ? misfit(rule) : isUnsure ? 'unknown' : 'fits';
+}
+
+function ofChoice(allowed: readonly unknown[], value: unknown): Verdict {
+  const text = canonical(value);
+  const texts = allowed.map(canonical);
+  if (texts.includes(text)) return 'fits';
+  if (isSealed(text)) return 'unknown';
+  const listed = [...texts.slice(0, LISTED_MAX), ...(texts.length > LISTED_MAX ? ['...'] : [])].join(', ');
+  return misfit(`expected ${texts.length === 1 ? '' : 'one of '}${listed}`);
+}
+
+/** The same text for equal values, whatever the order of their names. */
+function canonical(value: unknown): string {
+  return JSON.stringify(value, (_, inner: unknown) =>
+    isObject(inner) ? Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1))) : inner,
+  );
+}
+
+// ---- lists
+
+function itemRules({ prefixItems, items = true, additionalItems = true }: Keywords, index: number): Rules {
+  if (Array.isArray(items)) return (items as readonly Rules[])[index] ?? additionalItems;
+  return prefixItems?.[index] ?? (items as Rules);
+}
+
+function* ofList(schema: Schema, rules: Keywords, list: readonly unknown[]): Generator<Verdict, void> {
+  const { minItems, maxItems, uniqueItems, contains, minContains = 1, maxContains } = rules;
+  yield broken(countRule(list.length, minItems, maxItems, 'item'));
+  for (const [at, item] of list.entries()) yield within(String(at), evaluate(schema, itemRules(rules, at), item));
+  if (uniqueItems === true && new Set(list.map(canonical)).size < list.length) yield misfit('expected no item twice');
+  if (contains === undefined) return;
+  const verdicts = list.map((item) => evaluate(schema, contains, item));
+  const certain = verdicts.filter((verdict) => verdict === 'fits').length;
+  const possible = verdicts.filter((verdict) => !isMisfit(verdict)).length;
+  const unit = 'matching item';
+  const rule = countRule(possible, minContains, undefined, unit) ?? countRule(certain, 0, maxContains, unit);
+  yield broken(rule, possible > certain);
+}
+
+// ---- objects
+
+function* ofObject(
+  schema: Schema,
+  rules: Keywords,
+  object: Readonly<Record<string, unknown>>,
+): Generator<Verdict, void> {
+  const { properties = {}, required = [], minProperties, maxProperties } = rules;
+  const names = Object.keys(object);
+  for (const name of names) {
+    const verdict = all(ofName(schema, rules, name, (member) => evaluate(schema, member, object[name])));
+    // A name that the schema does not have is part of the value, and may be a secret.
+    yield within(Object.hasOwn(properties, name) ? name : '*', verdict);
+  }
+  yield ofRequired(required, object);
+  yield broken(countRule(names.length, minProperties, maxProperties, 'name'));
+  for (const dependents of [rules.dependentRequired, rules.dependentSchemas, rules.dependencies]) {
+    for (const [name, then] of Object.entries(dependents ?? {})) {
+      if (!Object.hasOwn(object, name)) continue;
+      yield Array.isArray(then) ? ofRequired(then, object) : evaluate(schema, then as Rules, object);
+    }
+  }
+}
+
+function ofRequired(names: readonly string[], object: object): Verdict {
+  const missing = names.find((name) => !Object.hasOwn(object, name));
+  return missing === undefined ? 'fits' : misfit(`expected the name ${JSON.stringify(missing)}`);
+}
+
+/** Checks one name of an object or folder. `inner` checks what it has under that name. */
+function* ofName(
+  schema: Schema,
+  rules: Keywords,
+  name: string,
+  inner: (member: Rules) => Verdict,
+): Generator<Verdict, void> {
+  const { properties = {}, patternProperties = {}, additionalProperties = true, propertyNames = true } = rules;
+  const ofItself = evaluate(schema, propertyNames, name);
+  yield isMisfit(ofItself) ? misfit(`the name is not allowed: ${ofItself.rule}`) : ofItself;
+  const members = Object.entries(patternProperties)
+    .filter(([source]) => schema.pattern(source).test(name))
+    .map(([, member]) => member);
+  if (Object.hasOwn(properties, name)) members.unshift(properties[name]!);
+  for (const member of members) yield inner(member);
+  if (members.length > 0) return;
+  if (additionalProperties !== false) yield inner(additionalProperties);
+  else {
+    const [meant] = similarNames(name.slice(0, 100), Object.keys(properties));
+    yield misfit(`unknown name${meant === undefined ? '' : `; did you mean ${JSON.stringify(meant)}?`}`);
+  }
+}

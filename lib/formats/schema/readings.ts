@@ -1,0 +1,103 @@
+/** Reads the bytes of a value as the types that its schema asks for. */
+import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
+import { ENCRYPTED } from '../../../model/config/sealed-text.ts';
+import { FormatError } from '../format-error.ts';
+import { formatOf } from '../format-of.ts';
+import { parseJson } from '../json.ts';
+import { parseYaml } from '../yaml.ts';
+import { formOf, type Keywords, type Rules, type Type } from './keywords.ts';
+import type { Schema } from './schema.ts';
+
+/** A value of the store, which has no type yet. */
+export interface StoredValue {
+  /** The last part of its key. */
+  readonly name: string;
+  readonly bytes: ByteString;
+}
+
+export const TYPE_WORDS: Readonly<Record<Type, string>> = {
+  null: 'null',
+  boolean: 'true or false',
+  integer: 'an integer',
+  number: 'a number',
+  array: 'a list',
+  object: 'an object',
+  string: 'a text',
+};
+
+export function typeOf(value: unknown): Type {
+  if (value === null) return 'null';
+  if (Array.isArray(value)) return 'array';
+  return Number.isInteger(value) ? 'integer' : (typeof value as Type);
+}
+
+export function declaredTypes({ type, nullable }: Keywords): Type[] | undefined {
+  return type === undefined ? undefined : [type, nullable === true ? (['null'] as const) : []].flat();
+}
+
+/** The types that `rules` name. Without `type`, the other keywords tell: `maximum` asks for a number. */
+export function wantedTypes(schema: Schema, rules: Rules | undefined): Type[] {
+  if (typeof rules !== 'object') return [];
+  if (rules.type !== undefined) return declaredTypes(rules)!;
+  if (rules.const !== undefined) return [typeOf(rules.const)];
+  if (rules.enum !== undefined) return rules.enum.map(typeOf);
+  const { $ref, allOf = [], anyOf = [], oneOf = [] } = rules;
+  const others = [...($ref === undefined ? [] : [schema.target($ref)]), ...allOf, ...anyOf, ...oneOf];
+  const named = others.flatMap((other) => wantedTypes(schema, other));
+  return [...new Set(named.length > 0 ? named : Object.keys(rules).flatMap((keyword) => formOf(keyword)?.of ?? []))];
+}
+
+const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+/** The words of zod's `stringbool`. */
+const TRUE = /^(?:true|1|yes|on|y|enabled)$/i;
+const FALSE = /^(?:false|0|no|off|n|disabled)$/i;
+/** A string of JSON, or a secret outside of one. */
+const STRING_OR_SECRET = new RegExp(`"(?:[^"\\\\]|\\\\.)*"|${ENCRYPTED.source}`, 'g');
+
+/** The value that `text` stands for; undefined if it is not of `type`. Throws {@link FormatError} for documents. */
+function readAs(type: Type, text: string, name: string): unknown {
+  switch (type) {
+    case 'string':
+      return text;
+    case 'null':
+      return text === 'null' ? null : undefined;
+    case 'boolean':
+      return TRUE.test(text) ? true : FALSE.test(text) ? false : undefined;
+    case 'integer':
+      return /^[+-]?\d+$/.test(text) ? finite(text) : undefined;
+    case 'number':
+      return DECIMAL.test(text) ? finite(text) : undefined;
+    default: {
+      const data = readDocument(text, name);
+      return typeOf(data) === type ? data : undefined;
+    }
+  }
+}
+
+const finite = (text: string): number | undefined => (Number.isFinite(Number(text)) ? Number(text) : undefined);
+
+function readDocument(text: string, name: string): unknown {
+  if (formatOf(name) === 'yaml') return [...parseYaml(text, { merge: true })][0]?.data;
+  const quoted = text.replace(STRING_OR_SECRET, (found) => (found.startsWith('"') ? found : `"${found}"`));
+  return parseJson(quoted.replace(/^\ufeff/, ''));
+}
+
+/** The value as one of its types, or in words what it would have to be. */
+export type Reading = { readonly value: unknown } | { readonly expected: string };
+
+export function readingOf(type: Type, { name, bytes }: StoredValue): Reading {
+  const text = utf8ToText(fromByteString(bytes));
+  if (text === undefined) return { expected: 'a text in UTF-8' };
+  const words = TYPE_WORDS[type];
+  try {
+    const value = readAs(type, text, name);
+    if (value !== undefined) return { value };
+    const isPadded = type !== 'array' && type !== 'object' && readAs(type, text.trim(), name) !== undefined;
+    return { expected: isPadded ? `${words} without spaces or a line end` : words };
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    // The parser's message may quote the value.
+    const format = formatOf(name) === 'yaml' ? 'YAML' : 'JSON';
+    return { expected: `${words} in ${format} (line ${error.line} is not valid)` };
+  }
+}

@@ -1,0 +1,64 @@
+/** The rules for numbers and strings. Each function returns what the schema expects, or undefined if the value fits. */
+import { isIPv4, isIPv6 } from 'node:net';
+import { regexes } from 'zod/v4/core';
+import { ENCRYPTED, isSealed } from '../../../model/config/sealed-text.ts';
+import type { Keywords } from './keywords.ts';
+import type { Schema } from './schema.ts';
+
+export function numberRule(rules: Keywords, value: number): string | undefined {
+  const { minimum, maximum, exclusiveMinimum, exclusiveMaximum, multipleOf } = rules;
+  const above = exclusiveMinimum === true ? minimum : exclusiveMinimum;
+  const below = exclusiveMaximum === true ? maximum : exclusiveMaximum;
+  if (typeof above === 'number' && value <= above) return `expected more than ${above}`;
+  if (typeof below === 'number' && value >= below) return `expected less than ${below}`;
+  if (minimum !== undefined && value < minimum) return `expected at least ${minimum}`;
+  if (maximum !== undefined && value > maximum) return `expected at most ${maximum}`;
+  if (multipleOf !== undefined && !isWhole(value / multipleOf)) return `expected a multiple of ${multipleOf}`;
+  return undefined;
+}
+
+/** Allows for rounding: 0.3 / 0.1 is 2.9999999999999996. */
+const isWhole = (ratio: number): boolean => Math.abs(ratio - Math.round(ratio)) <= 4 * Number.EPSILON * Math.abs(ratio);
+
+/** A text around a secret fits if it does with one of these in the secret's place. */
+const STAND_INS = ['a', '1', 'a'.repeat(32), 'Aa1-'.repeat(8)];
+
+export function stringRule(schema: Schema, rules: Keywords, text: string): string | undefined {
+  if (!isSealed(text)) return lengthRule(rules, text) ?? formRule(schema, rules, text);
+  const broken = STAND_INS.map((standIn) => formRule(schema, rules, text.replace(ENCRYPTED, standIn)));
+  return broken.includes(undefined) ? undefined : broken[0];
+}
+
+function lengthRule({ minLength, maxLength }: Keywords, text: string): string | undefined {
+  if (minLength === undefined && maxLength === undefined) return undefined;
+  const length = text.replace(/[\ud800-\udbff][\udc00-\udfff]/g, '.').length;
+  return countRule(length, minLength, maxLength, 'character');
+}
+
+export function countRule(count: number, min = 0, max = count, unit: string): string | undefined {
+  const units = (number: number) => `${number} ${unit}${number === 1 ? '' : 's'}`;
+  if (count < min) return `expected at least ${units(min)}`;
+  return count > max ? `expected at most ${units(max)}` : undefined;
+}
+
+function formRule(schema: Schema, { pattern, format = '' }: Keywords, text: string): string | undefined {
+  // The format first: its name says more than the pattern that generators write beside it.
+  if (FORMATS.get(format)?.(text) === false) return `expected the format ${format}`;
+  if (pattern !== undefined && !schema.pattern(pattern).test(text)) return `expected a match of ${pattern}`;
+  return undefined;
+}
+
+const matches = (pattern: RegExp) => (text: string) => pattern.test(text);
+
+/** Other formats check nothing, as the standard says. */
+const FORMATS = new Map<string, (text: string) => boolean>([
+  ['date', matches(regexes.date)],
+  ['date-time', matches(regexes.datetime({ offset: true }))],
+  ['duration', matches(regexes.duration)],
+  ['email', matches(regexes.html5Email)],
+  ['hostname', matches(regexes.hostname)],
+  ['ipv4', isIPv4],
+  ['ipv6', isIPv6],
+  ['uri', (text) => !/\s/.test(text) && URL.canParse(text)],
+  ['uuid', matches(regexes.guid)],
+]);

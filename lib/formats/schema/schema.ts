@@ -1,0 +1,130 @@
+/** Reads a JSON Schema, and refuses one that would silently check less than its author expects. */
+import { unescape as percentDecoded } from 'node:querystring';
+import { similarNames } from '../../../core/util/similar-names.ts';
+import { isObject } from '../../../model/json.ts';
+import { FormatError } from '../format-error.ts';
+import { parseJson } from '../json.ts';
+import { ANNOTATIONS, FORMS, formOf, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
+
+/** Limit on the schemas that apply to one value through each other, by `$ref`, `allOf` and the like. */
+const CHAIN_MAX = 20;
+
+/** The message names the place in the schema. */
+export class SchemaError extends Error {
+  override name = 'SchemaError';
+}
+
+export class Schema {
+  readonly root: Keywords;
+  readonly #patterns = new Map<string, RegExp>();
+  readonly #targets = new Map<string, Rules>();
+  /** Every schema within this one, with its JSON Pointer. */
+  readonly #places = new Map<Keywords, string>();
+
+  /** Throws {@link SchemaError}. */
+  static parse(text: string): Schema {
+    try {
+      return new Schema(parseJson(text.replace(/^\ufeff/, '')));
+    } catch (error) {
+      throw error instanceof FormatError ? new SchemaError(`not JSON: ${error.message}`) : error;
+    }
+  }
+
+  /** Throws {@link SchemaError}. */
+  constructor(data: unknown) {
+    if (!isObject(data)) throw new SchemaError('a schema is an object, such as {"properties": {...}}');
+    this.root = data;
+    this.#read(data, '#');
+    // The loop also reaches the schemas that it adds. Recursion could overflow the stack on a long chain.
+    for (const [{ $ref }, place] of this.#places) if ($ref !== undefined) this.#link($ref, place);
+    const heights = new Map<Keywords, number>();
+    for (const rules of this.#places.keys()) this.#measure(rules, heights, 0);
+  }
+
+  pattern(source: string): RegExp {
+    return this.#patterns.get(source)!;
+  }
+
+  target($ref: string): Rules {
+    return this.#targets.get($ref)!;
+  }
+
+  #read(rules: unknown, place: string): void {
+    if (typeof rules === 'boolean') return;
+    if (!isObject(rules)) throw new SchemaError(`${place} must be a schema, such as {"type": "string"}`);
+    if (this.#places.has(rules)) return;
+    this.#places.set(rules, place);
+    for (const [keyword, value] of Object.entries(rules)) {
+      const at = `${place}/${keyword}`;
+      const form = formOf(keyword);
+      if (form === undefined) refuseMistyped(keyword, at);
+      else if (!form.has(value)) throw new SchemaError(`${at} must be ${form.text}`);
+      else for (const [rest, inner] of form.inner?.(value as never) ?? []) this.#read(inner, at + rest);
+    }
+    const { pattern, patternProperties = {} } = rules as Keywords;
+    if (pattern !== undefined) this.#compile(pattern, `${place}/pattern`);
+    for (const source of Object.keys(patternProperties)) this.#compile(source, `${place}/patternProperties`);
+  }
+
+  #compile(source: string, place: string): void {
+    // The standard asks for Unicode, which forbids common escapes such as `\_`.
+    const pattern = compiled(source, 'u') ?? compiled(source, '');
+    if (pattern === undefined) throw new SchemaError(`${place}: ${source} is not a regular expression of JavaScript`);
+    this.#patterns.set(source, pattern);
+  }
+
+  #link($ref: string, place: string): void {
+    if (!/^#(?:\/|$)/.test($ref)) {
+      throw new SchemaError(`${place}/$ref must point into this schema, such as #/$defs/NAME`);
+    }
+    const target = pointedAt(this.root, $ref);
+    if (target === undefined) throw new SchemaError(`${place}/$ref: the schema has no ${$ref}`);
+    this.#read(target, $ref);
+    this.#targets.set($ref, target as Rules);
+  }
+
+  /** The longest chain of schemas that apply to the same value. An endless one would never finish a check. */
+  #measure(rules: Rules | undefined, heights: Map<Keywords, number>, above: number): number {
+    if (typeof rules !== 'object') return 0;
+    let height = heights.get(rules);
+    if (above + (height ?? 0) > CHAIN_MAX) {
+      throw new SchemaError(`${this.#places.get(rules)!} refers to itself, or through more than ${CHAIN_MAX} others`);
+    }
+    if (height !== undefined) return height;
+    const { $ref, allOf = [], anyOf = [], oneOf = [], dependentSchemas, dependencies } = rules;
+    const dependent = Object.values({ ...dependentSchemas, ...dependencies }).filter(isObject);
+    const others = [...allOf, ...anyOf, ...oneOf, ...dependent, rules.not, rules.if, rules.then, rules.else];
+    if ($ref !== undefined) others.push(this.target($ref));
+    height = 0;
+    for (const other of others) height = Math.max(height, this.#measure(other, heights, above + 1));
+    heights.set(rules, height + 1);
+    return height + 1;
+  }
+}
+
+function refuseMistyped(keyword: string, place: string): void {
+  if (UNSUPPORTED.includes(keyword)) throw new SchemaError(`${place}: Roster cannot check this rule`);
+  if (ANNOTATIONS.includes(keyword) || keyword.startsWith('x-')) return;
+  const [meant] = similarNames(keyword, Object.keys(FORMS));
+  if (meant === undefined) return;
+  throw new SchemaError(`${place} is not a keyword: did you mean ${meant}? Begin your own with x-`);
+}
+
+function compiled(source: string, flags: string): RegExp | undefined {
+  try {
+    return new RegExp(source, flags);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Follows a JSON Pointer in the fragment of a URL. */
+function pointedAt(root: unknown, pointer: string): unknown {
+  let found = root;
+  for (const step of percentDecoded(pointer).split('/').slice(1)) {
+    const name = step.replaceAll('~1', '/').replaceAll('~0', '~');
+    if (typeof found !== 'object' || found === null || !Object.hasOwn(found, name)) return undefined;
+    found = (found as Record<string, unknown>)[name];
+  }
+  return found;
+}

@@ -1,0 +1,81 @@
+/**
+ * Parses a file of values (YAML, JSON or TOML) into keys: `database: {host: x}` becomes `/database/host`, and list
+ * items are numbered from 0. Scalars have the same text as in confd, which follows YAML 1.1: `yes` is `true`, `0644` is
+ * `420`.
+ */
+import { decodeText } from '../../core/util/decode-text.ts';
+import { messageOf } from '../host/log.ts';
+import { type KeyValueText, valueText } from '../text/byte-text.ts';
+import { formatPlain } from '../text/format-float.ts';
+import { cleanPath } from '../text/go-path.ts';
+import { formatOf } from './format-of.ts';
+import { parseJson } from './json.ts';
+import { parseToml, TomlDate } from './toml.ts';
+import { parseYaml, type YamlOptions } from './yaml.ts';
+
+/** As in confd, `12:30` and dates are strings, and the last duplicate wins. */
+const CONFD_YAML: YamlOptions = {
+  version: '1.1',
+  intAsBigInt: true,
+  duplicates: 'last',
+  customTags: (tags) =>
+    tags.filter(
+      (tag) => typeof tag === 'string' || (tag.format !== 'TIME' && tag.tag !== 'tag:yaml.org,2002:timestamp'),
+    ),
+};
+
+/** Like confd, reads only the first document. */
+function parseYamlValues(text: string): unknown {
+  for (const { data } of parseYaml(text, CONFD_YAML)) return data;
+  return undefined;
+}
+
+function parse(path: string, text: string): unknown {
+  const format = formatOf(path);
+  if (format === 'toml') return parseToml(text, { integersAsBigInt: true });
+  // JSON.parse rounds large integers.
+  return format === 'json' && !/\d{16}/.test(text) ? parseJson(text) : parseYamlValues(text);
+}
+
+function scalar(value: unknown): KeyValueText {
+  if (value instanceof Uint8Array) return valueText(value);
+  if (value instanceof TomlDate) return value.toISOString();
+  return typeof value === 'number' ? formatPlain(value) : String(value);
+}
+
+/** A file that holds no values. The message begins with its path. */
+export class ValueFileError extends Error {
+  override name = 'ValueFileError';
+}
+
+/** Returns the keys and values in the content of a file; an empty file has none. Throws {@link ValueFileError}. */
+export function parseValues(path: string, bytes: Uint8Array): Map<string, KeyValueText> {
+  const refuse = (why: string) => new ValueFileError(`${path}: ${why}`);
+  let root: unknown;
+  let text: string;
+  try {
+    text = decodeText(bytes).replaceAll('\r\n', '\n');
+    root = text.trim() === '' ? undefined : parse(path, text);
+  } catch (error) {
+    throw refuse(messageOf(error));
+  }
+  const pairs = new Map<string, KeyValueText>();
+  if (root === undefined || root === null) return pairs;
+  if (typeof root !== 'object' || Array.isArray(root)) throw refuse('expected names with values at the top level');
+  // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
+  const damaged = text.includes('\ufffd') && !Buffer.from(bytes).includes('\ufffd');
+  const walk = (value: unknown, key: string): void => {
+    if (value === null || value === undefined) return;
+    if (typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate)) {
+      for (const [name, item] of Object.entries(value)) walk(item, cleanPath(`${key}/${name}`));
+      return;
+    }
+    const found = scalar(value);
+    if (damaged && `${key}${String(found)}`.includes('\ufffd')) {
+      throw refuse(`the value of ${key} is not UTF-8; save the file in that encoding`);
+    }
+    pairs.set(key, found);
+  };
+  walk(root, '');
+  return pairs;
+}

@@ -1,0 +1,38 @@
+/**
+ * The predefined functions of Go templates. The evaluator runs `and` and `or` itself, because it must not evaluate all
+ * of their arguments.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { accessFunctions } from './access.ts';
+import { comparisons } from './compare.ts';
+import { GoCallError } from './errors.ts';
+import { escapeFunctions } from './escape.ts';
+import type { GoFunction } from './function.ts';
+import { print, printFormat, printLine } from './printf.ts';
+import { isTrue, typeName } from './values.ts';
+
+const logic: GoFunction = { parameters: ['value'], variadic: 'value', run: ([first]) => first };
+
+export const builtins: Readonly<Record<string, GoFunction>> = {
+  ...comparisons,
+  ...accessFunctions,
+  ...escapeFunctions,
+  and: logic,
+  or: logic,
+  not: { parameters: ['value'], run: ([value]) => !isTrue(value) },
+  print: { parameters: [], variadic: 'any', run: (args, { budget }) => print(args, budget) },
+  println: { parameters: [], variadic: 'any', run: (args, { budget }) => printLine(args, budget) },
+  printf: {
+    parameters: ['string'],
+    variadic: 'any',
+    run: ([format, ...args], { budget }) => printFormat(format as ByteString, args, budget),
+  },
+  call: {
+    parameters: ['value'],
+    variadic: 'value',
+    run: ([value]) => {
+      const what = value === undefined || value === null ? 'nil' : `a value of type ${typeName(value)}`;
+      throw new GoCallError(`${what} is not a function`);
+    },
+  },
+};

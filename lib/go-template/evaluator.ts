@@ -1,0 +1,201 @@
+/**
+ * Evaluates the expressions of Go templates. Keeps the variables in scope and the current node, which errors refer to.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { asParameter, nothingAs, numberValue } from './arguments.ts';
+import { excerpt, GoCallError } from './errors.ts';
+import { fieldOf, methodOf } from './fields.ts';
+import type { GoFunction, Parameter, RenderContext } from './function.ts';
+import { type Command, nodeText, type Operand, type Pipeline, type Statement } from './nodes.ts';
+import { type GoValue, isTrue } from './values.ts';
+
+/** Means that no result was piped into a command. A piped nil is a result. */
+const NONE = Symbol('none');
+
+/** A call of a function or method with its arguments. */
+interface Call {
+  readonly name: ByteString;
+  /** The node that an error of the function refers to. */
+  readonly node: Operand | Command;
+  readonly args: readonly Operand[];
+  /** The result of the previous command in the pipeline, which becomes the last argument. */
+  readonly piped: GoValue | typeof NONE;
+  readonly dot: GoValue;
+}
+
+export interface Variable {
+  readonly name: ByteString;
+  value: GoValue;
+}
+
+export class Evaluator {
+  /** Variables in scope, newest last. */
+  variables: Variable[] = [];
+  node: Operand | Command | Statement | undefined;
+  readonly #functions: ReadonlyMap<string, GoFunction>;
+  readonly #context: RenderContext;
+
+  constructor(functions: ReadonlyMap<string, GoFunction>, context: RenderContext) {
+    this.#functions = functions;
+    this.#context = context;
+  }
+
+  /** Returns the value of a pipeline and sets its variables. */
+  pipeline(pipeline: Pipeline, dot: GoValue): GoValue {
+    this.node = pipeline;
+    let result: GoValue | typeof NONE = NONE;
+    for (const command of pipeline.commands) {
+      const value: GoValue = this.#command(command, dot, result);
+      // After a command, a nil inside an interface counts as no value.
+      result = value === null ? undefined : value;
+    }
+    const value = result as GoValue;
+    for (const name of pipeline.variables) {
+      if (pipeline.assigns) this.assign(name, value);
+      else this.variables.push({ name, value });
+    }
+    return value;
+  }
+
+  /** Sets the newest variable with that name. */
+  assign(name: ByteString, value: GoValue): void {
+    const variable = this.#variable(name);
+    if (variable === undefined) throw new GoCallError(`variable ${excerpt(name)} is not defined here`);
+    variable.value = value;
+  }
+
+  #variable(name: ByteString): Variable | undefined {
+    return this.variables.findLast((variable) => variable.name === name);
+  }
+
+  #command(command: Command, dot: GoValue, piped: GoValue | typeof NONE): GoValue {
+    const [first, ...args] = command.operands;
+    if (first.kind === 'function') return this.#function(first, { name: first.name, node: command, args, piped, dot });
+    if (first.kind === 'field' || first.kind === 'variable' || first.kind === 'chain') {
+      return this.#chain(first, args, piped, dot);
+    }
+    this.node = first;
+    this.#refuseArguments(first, args, piped);
+    if (first.kind === 'nil') throw new GoCallError('nil is not a command');
+    return this.#operand(first, dot);
+  }
+
+  #refuseArguments(value: Operand, args: readonly Operand[], piped: GoValue | typeof NONE): void {
+    if (args.length === 0 && piped === NONE) return;
+    throw new GoCallError(`${excerpt(nodeText(value))} is not a function and takes no arguments`);
+  }
+
+  /** Returns the value of a single operand. */
+  #operand(operand: Operand, dot: GoValue): GoValue {
+    this.node = operand;
+    this.#context.budget.spend(1);
+    switch (operand.kind) {
+      case 'dot':
+        return dot;
+      case 'nil':
+        return null;
+      case 'bool':
+      case 'string':
+        return operand.value;
+      case 'number':
+        return numberValue(operand.literal);
+      case 'function':
+        return this.#function(operand, { name: operand.name, node: operand, args: [], piped: NONE, dot });
+      case 'pipeline':
+        return this.pipeline(operand, dot);
+      default:
+        return this.#chain(operand, [], NONE, dot);
+    }
+  }
+
+  /** Evaluates a chain of fields. If the last one is a method, it receives the arguments. */
+  #chain(
+    node: Operand & { kind: 'field' | 'variable' | 'chain' },
+    args: readonly Operand[],
+    piped: GoValue | typeof NONE,
+    dot: GoValue,
+  ): GoValue {
+    this.node = node;
+    let value = dot;
+    if (node.kind === 'variable') value = this.#variable(node.name)?.value;
+    if (node.kind === 'chain') value = this.#operand(node.of, dot);
+    if (node.names.length === 0) this.#refuseArguments(node, args, piped);
+    const last = node.names.length - 1;
+    node.names.forEach((name, index) => {
+      this.node = node;
+      const given = index < last ? { args: [], piped: NONE } : { args, piped };
+      value = this.#field(value, { name, node, dot, ...given } as Call);
+    });
+    return value;
+  }
+
+  #field(value: GoValue, call: Call): GoValue {
+    if (value === undefined) return undefined;
+    const method = methodOf(value, call.name);
+    if (method !== undefined) return method.run(this.#arguments(method, call), this.#context);
+    const field = fieldOf(value, call.name);
+    if (call.args.length > 0 || call.piped !== NONE) {
+      throw new GoCallError(`${excerpt(call.name)} is not a method and takes no arguments`);
+    }
+    return field;
+  }
+
+  #function(word: Operand, call: Call): GoValue {
+    this.node = word;
+    this.#context.budget.spend(1);
+    const called = this.#functions.get(call.name)!;
+    if (call.name === 'and' || call.name === 'or') return this.#logic(called, call);
+    const args = this.#arguments(called, call);
+    for (const value of args) if (typeof value === 'string') this.#context.budget.read(value.length);
+    try {
+      return called.run(args, this.#context);
+    } catch (error) {
+      throw error instanceof GoCallError ? new GoCallError(`${call.name}: ${error.message}`) : error;
+    }
+  }
+
+  /**
+   * Evaluates `and` and `or`: returns the first argument that decides the result, or the last one. Arguments after it
+   * are not evaluated.
+   */
+  #logic(called: GoFunction, call: Call): GoValue {
+    this.#countArguments(called, call);
+    let value: GoValue;
+    for (const arg of call.args) {
+      value = this.#operand(arg, call.dot);
+      if (isTrue(value) === (call.name === 'or')) return value;
+    }
+    return call.piped === NONE ? value : call.piped;
+  }
+
+  #countArguments({ parameters, variadic }: GoFunction, { name, args, piped }: Call): void {
+    const count = args.length + (piped === NONE ? 0 : 1);
+    const wanted = parameters.length;
+    if (variadic === undefined ? count === wanted : count >= wanted) return;
+    const expected = `${variadic === undefined ? '' : 'at least '}${wanted}`;
+    throw new GoCallError(`wrong number of arguments for ${excerpt(name)}: ${expected} expected, ${count} given`);
+  }
+
+  /** Evaluates the arguments and checks them against the parameter types. */
+  #arguments(called: GoFunction, call: Call): GoValue[] {
+    this.#countArguments(called, call);
+    const typeAt = (index: number): Parameter => called.parameters[index] ?? called.variadic!;
+    const values = call.args.map((arg, index) => this.#argument(arg, typeAt(index), call.dot));
+    this.node = call.node;
+    if (call.piped !== NONE) values.push(asParameter(call.piped, typeAt(call.args.length)));
+    return values;
+  }
+
+  #argument(arg: Operand, parameter: Parameter, dot: GoValue): GoValue {
+    this.node = arg;
+    if (arg.kind === 'nil') return nothingAs(parameter);
+    if (arg.kind === 'number' && (parameter === 'int' || parameter === 'time.Duration')) {
+      const { int, text } = arg.literal;
+      if (int === undefined) throw new GoCallError(`expected an integer, not ${text}`);
+      return numberValue({ text: String(int), int, float: undefined, complex: undefined });
+    }
+    const value = this.#operand(arg, dot);
+    this.node = arg;
+    return asParameter(value, parameter);
+  }
+}

@@ -1,0 +1,29 @@
+/** Evaluates `.name`: fields of structs, entries of maps, and methods. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { excerpt, GoCallError } from './errors.ts';
+import type { GoFunction } from './function.ts';
+import { GoTime, timeMethods } from './time.ts';
+import { GoInteger, GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
+
+/** Returns the method with that name, bound to the value. */
+export function methodOf(value: GoValue, name: ByteString): GoFunction | undefined {
+  if (value instanceof GoTime && Object.hasOwn(timeMethods, name)) {
+    const method = timeMethods[name]!;
+    return { parameters: method.parameters, run: (args) => method.run(value, args) };
+  }
+  if (value instanceof GoInteger && value.text !== undefined && name === 'String') {
+    return { parameters: [], run: () => value.text };
+  }
+  if (value instanceof GoList && value.type === 'memkv.KVPairs' && name === 'Len') {
+    return { parameters: [], run: () => BigInt(value.length) };
+  }
+  return undefined;
+}
+
+/** Returns the field with that name, or undefined if a map has no such entry. */
+export function fieldOf(value: GoValue, name: ByteString): GoValue {
+  if (value instanceof GoMap) return value.entries.get(name);
+  if (value instanceof GoStruct && value.fields.has(name)) return value.fields.get(name);
+  if (value === null) throw new GoCallError(`cannot read field ${excerpt(name)} of nil`);
+  throw new GoCallError(`a value of type ${typeName(value)} has no field ${excerpt(name)}`);
+}

@@ -1,0 +1,136 @@
+/**
+ * Formats a value of a basic type for a verb of Go's printf, with flags, width and precision. printer.ts decides which
+ * verbs a type supports.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { formatFloat } from '../text/format-float.ts';
+import { encodeRune, firstRunes, isPrintable, RUNE_ERROR, RUNE_MAX, runeCount } from '../text/runes.ts';
+import { canBackquote, quoteRune, quoteString } from './quote.ts';
+
+export interface Flags {
+  width: number | undefined;
+  precision: number | undefined;
+  minus: boolean;
+  plus: boolean;
+  sharp: boolean;
+  space: boolean;
+  zero: boolean;
+  /** `%+v`: with the names of fields. */
+  plusV: boolean;
+  /** `%#v`: in Go syntax. */
+  sharpV: boolean;
+}
+
+export function noFlags(): Flags {
+  return {
+    width: undefined,
+    precision: undefined,
+    minus: false,
+    plus: false,
+    sharp: false,
+    space: false,
+    zero: false,
+    plusV: false,
+    sharpV: false,
+  };
+}
+
+/** Pads text to the width, on the left or the right. Zeros are added on the left only. */
+export function pad(text: ByteString, flags: Flags, zeros = flags.zero): ByteString {
+  if (flags.width === undefined) return text;
+  const missing = flags.width - runeCount(text);
+  if (missing <= 0) return text;
+  return flags.minus ? text + ' '.repeat(missing) : (zeros ? '0' : ' ').repeat(missing) + text;
+}
+
+export function formatText(text: ByteString, flags: Flags): ByteString {
+  return pad(flags.precision === undefined ? text : firstRunes(text, flags.precision), flags);
+}
+
+export function formatQuoted(text: ByteString, flags: Flags): ByteString {
+  const cut = flags.precision === undefined ? text : firstRunes(text, flags.precision);
+  return pad(flags.sharp && canBackquote(cut) ? `\`${cut}\`` : quoteString(cut, flags.plus), flags);
+}
+
+/** `%x` of a string: two digits per byte. */
+export function formatHexText(text: ByteString, flags: Flags, upper: boolean): ByteString {
+  const bytes = flags.precision === undefined ? text : text.slice(0, flags.precision);
+  let digits = Buffer.from(bytes, 'latin1').toString('hex');
+  const prefix = flags.sharp && digits !== '' ? '0x' : '';
+  if (flags.space) digits = digits.replace(/(..)(?=.)/g, `$1 ${prefix}`);
+  const written = prefix + digits;
+  return pad(upper ? written.toUpperCase() : written, flags);
+}
+
+/** Returns the sign for a number that is not negative. */
+function positiveSign(flags: Flags): string {
+  if (flags.plus) return '+';
+  return flags.space ? ' ' : '';
+}
+
+/** `%d %b %o %O %x %X`. */
+export function formatInteger(value: bigint, base: 2 | 8 | 10 | 16, verb: string, flags: Flags): ByteString {
+  const { width, precision, minus, zero, sharp } = flags;
+  if (precision === 0 && value === 0n) return pad('', flags, false);
+  const sign = value < 0n ? '-' : positiveSign(flags);
+  const least = precision ?? (zero && !minus && width !== undefined ? width - sign.length : 0);
+  let digits = (value < 0n ? -value : value).toString(base).padStart(least, '0');
+  if (sharp && base === 2) digits = `0b${digits}`;
+  if (sharp && base === 8 && !digits.startsWith('0')) digits = `0${digits}`;
+  if (sharp && base === 16) digits = `0x${digits}`;
+  if (verb === 'O') digits = `0o${digits}`;
+  return pad(sign + (verb === 'X' ? digits.toUpperCase() : digits), flags, false);
+}
+
+function codePoint(value: bigint): number {
+  return value < 0n || value > BigInt(RUNE_MAX) ? RUNE_ERROR : Number(value);
+}
+
+export function formatCharacter(value: bigint, flags: Flags): ByteString {
+  return pad(encodeRune(codePoint(value)), flags);
+}
+
+export function formatQuotedCharacter(value: bigint, flags: Flags): ByteString {
+  return pad(quoteRune(codePoint(value), flags.plus), flags);
+}
+
+/** `%U`: U+0078, followed by the character with the flag `#`. */
+export function formatUnicode(value: bigint, flags: Flags): ByteString {
+  const unsigned = BigInt.asUintN(64, value);
+  const digits = unsigned
+    .toString(16)
+    .toUpperCase()
+    .padStart(Math.max(4, flags.precision ?? 0), '0');
+  const shown = flags.sharp && unsigned <= BigInt(RUNE_MAX) && isPrintable(Number(unsigned));
+  return pad(`U+${digits}${shown ? ` '${encodeRune(Number(unsigned))}'` : ''}`, flags, false);
+}
+
+/**
+ * Applies the flag `#`, which keeps the decimal point and for some verbs the trailing zeros. `text` begins with a sign.
+ */
+function withPoint(text: string, verb: string, precision: number | undefined): string {
+  const isHex = verb === 'x' || verb === 'X';
+  const [, number = '', tail = ''] = (isHex ? /^(.*?)([pP].*)?$/ : /^(.*?)([eEpP].*)?$/).exec(text.slice(1))!;
+  const pointed = number.includes('.') ? number : `${number}.`;
+  if (!'vgGx'.includes(verb)) return text[0] + pointed + tail;
+  // As in Go, leading zeros are not counted as digits, but the x of 0x and all digits after it are.
+  const counted = isHex ? number.slice(1).replace('.', '') : number.replace('.', '').replace(/^0+/, '');
+  const zero = number === '0' ? 1 : 0;
+  return text[0] + pointed + '0'.repeat(Math.max(0, (precision ?? 6) - counted.length - zero)) + tail;
+}
+
+export function formatNumber(value: number, verb: string, flags: Flags, fallback?: number): ByteString {
+  const precision = flags.precision ?? fallback;
+  let text = formatFloat(value, verb === 'v' ? 'g' : verb, precision);
+  if (!Number.isFinite(value)) {
+    const shown = text[0] === '-' ? text : positiveSign(flags) + text.slice(1);
+    return pad(shown, flags, false);
+  }
+  if (flags.sharp && verb !== 'b') text = withPoint(text, verb, precision);
+  const sign = text[0] === '-' ? '-' : positiveSign(flags);
+  const digits = text.slice(1);
+  const { zero, minus, width } = flags;
+  return zero && !minus && width !== undefined
+    ? sign + digits.padStart(width - sign.length, '0')
+    : pad(sign + digits, flags);
+}

@@ -1,0 +1,105 @@
+/**
+ * JSON from and to Go's values, as in encoding/json: numbers become float64, strings become byte strings. Errors never
+ * quote the text, which may be a secret.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { Budget } from './budget.ts';
+import { GoCallError } from './errors.ts';
+import { GoTime } from './time.ts';
+import { GoComplex, GoInteger, GoList, GoMap, GoStruct, type GoValue, nilList } from './values.ts';
+
+function toBytes(text: string): ByteString {
+  return /[^\0-\x7f]/.test(text) ? Buffer.from(text).toString('latin1') : text;
+}
+
+function fromJson(value: unknown, budget: Budget): GoValue {
+  budget.spend(1);
+  if (typeof value === 'string') return toBytes(value);
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new GoCallError('a number in the JSON is too large');
+  if (typeof value !== 'object' || value === null) return value as null | boolean | number;
+  if (Array.isArray(value))
+    return new GoList(
+      '[]interface {}',
+      value.map((item) => fromJson(item, budget)),
+    );
+  return new GoMap(new Map(Object.entries(value).map(([key, item]) => [toBytes(key), fromJson(item, budget)])));
+}
+
+function parse(text: ByteString): unknown {
+  try {
+    return JSON.parse(Buffer.from(text, 'latin1').toString('utf8'));
+  } catch {
+    throw new GoCallError('the text is not JSON');
+  }
+}
+
+/** Parses any JSON value. */
+export function parseAnyJson(text: ByteString, budget: Budget): GoValue {
+  return fromJson(parse(text), budget);
+}
+
+/** Parses an object or an array, as specified by `wanted`. JSON's null becomes a nil map or slice. */
+export function parseJson(text: ByteString, wanted: 'object' | 'array', budget: Budget): GoValue {
+  const parsed = parse(text);
+  if (parsed === null) return wanted === 'array' ? nilList('[]interface {}') : new GoMap(new Map(), true);
+  const found = Array.isArray(parsed) ? 'array' : typeof parsed;
+  if (found !== wanted)
+    throw new GoCallError(`the JSON is ${/^[ao]/.test(found) ? 'an' : 'a'} ${found}, not an ${wanted}`);
+  return fromJson(parsed, budget);
+}
+
+/** Go escapes these, so that JSON can stand in HTML. */
+const UNSAFE = /[<>&\u2028\u2029]/g;
+
+function quote(text: ByteString): ByteString {
+  const escaped = JSON.stringify(Buffer.from(text, 'latin1').toString('utf8')).replace(
+    UNSAFE,
+    (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+  return toBytes(escaped);
+}
+
+/** Returns the names and values of an object in Go's order, or undefined for other values. */
+function membersOf(value: GoValue): [ByteString, GoValue][] | undefined {
+  if (value instanceof GoStruct) return [...value.fields];
+  if (value instanceof GoMap && !value.isNil) return value.sortedKeys().map((key) => [key, value.entries.get(key)]);
+  return undefined;
+}
+
+/** Writes a value as JSON. With `space`, each member has its own line, which begins with that much space per level. */
+export function writeJson(value: GoValue, budget: Budget, space = ''): ByteString {
+  const write = (item: GoValue, margin: string): ByteString => {
+    budget.spend(1);
+    const inner = margin + space;
+    const enclose = (parts: readonly ByteString[], [open, close]: readonly [string, string]): ByteString => {
+      if (parts.length === 0) return open + close;
+      const text = space === '' ? parts.join(',') : `${inner}${parts.join(`,${inner}`)}${margin}`;
+      budget.make(text.length);
+      return open + text + close;
+    };
+    const members = membersOf(item);
+    if (members !== undefined) {
+      const colon = space === '' ? ':' : ': ';
+      return enclose(
+        members.map(([name, member]) => `${quote(name)}${colon}${write(member, inner)}`),
+        ['{', '}'],
+      );
+    }
+    if (item instanceof GoList && !item.isNil) {
+      return enclose(
+        item.toArray().map((member) => write(member, inner)),
+        ['[', ']'],
+      );
+    }
+    if (typeof item === 'string') return quote(item);
+    if (item instanceof GoInteger) return String(item.value);
+    if (item instanceof GoTime) return quote(item.format('2006-01-02T15:04:05.999999999Z07:00'));
+    if (item instanceof GoComplex || (typeof item === 'number' && !Number.isFinite(item))) {
+      throw new GoCallError('JSON has no such number');
+    }
+    // Go keeps the sign of zero.
+    if (typeof item === 'bigint' || typeof item === 'number') return Object.is(item, -0) ? '-0' : String(item);
+    return typeof item === 'boolean' ? String(item) : 'null';
+  };
+  return write(value, space === '' ? '' : '\n');
+}

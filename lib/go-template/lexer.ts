@@ -1,0 +1,216 @@
+/**
+ * Splits a Go template into tokens, without comments and with trim markers applied. A mistake becomes an `error` token,
+ * so that the parser reports mistakes in the order of the text.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { isNameRune, runeAt } from '../text/runes.ts';
+
+export type TokenKind =
+  | 'text'
+  | 'open'
+  | 'close'
+  | 'space'
+  | 'identifier'
+  | 'keyword'
+  | 'bool'
+  | 'nil'
+  | 'dot'
+  | 'field'
+  | 'variable'
+  | 'string'
+  | 'character'
+  | 'number'
+  | 'assign'
+  | 'declare'
+  | 'pipe'
+  | 'left paren'
+  | 'right paren'
+  | 'sign'
+  | 'end of file'
+  | 'error';
+
+export interface Token {
+  readonly kind: TokenKind;
+  /** The text of the token; for an `error`, the message. */
+  readonly text: ByteString;
+  /** Offset of the first byte. */
+  readonly at: number;
+}
+
+const KEYWORDS = new Set('block break continue define else end if range template with'.split(' '));
+const SINGLE: Readonly<Record<string, TokenKind>> = {
+  '=': 'assign',
+  '|': 'pipe',
+  '(': 'left paren',
+  ')': 'right paren',
+};
+const NUMBER =
+  /[+-]?(?:0[xX][0-9a-fA-F_]*(?:\.[0-9a-fA-F_]*)?(?:[pP][+-]?[0-9_]*)?|0[oO][0-7_]*\.?[0-7_]*|0[bB][01_]*\.?[01_]*|[0-9_]*(?:\.[0-9_]*)?(?:[eE][+-]?[0-9_]*)?)i?/y;
+
+class Lexer {
+  readonly #source: ByteString;
+  readonly #tokens: Token[] = [];
+  #at = 0;
+
+  constructor(source: ByteString) {
+    this.#source = source;
+  }
+
+  run(): Token[] {
+    while (this.#text() && this.#action()) {}
+    if (this.#tokens.at(-1)?.kind !== 'error') this.#push('end of file', '', this.#source.length);
+    return this.#tokens;
+  }
+
+  #push(kind: TokenKind, text: ByteString, at: number): void {
+    this.#tokens.push({ kind, text, at });
+  }
+
+  #fail(message: string, at = this.#at): false {
+    this.#push('error', message, at);
+    return false;
+  }
+
+  #take(kind: TokenKind, length: number): true {
+    this.#push(kind, this.#source.slice(this.#at, this.#at + length), this.#at);
+    this.#at += length;
+    return true;
+  }
+
+  /** Reads text and comments up to the next action. Returns false at the end of the file or after an error. */
+  #text(): boolean {
+    const source = this.#source;
+    for (;;) {
+      const open = source.indexOf('{{', this.#at);
+      const trims = open >= 0 && /^-[ \t\r\n]/.test(source.slice(open + 2, open + 4));
+      let end = open < 0 ? source.length : open;
+      while (trims && end > this.#at && /[ \t\r\n]/.test(source[end - 1]!)) end--;
+      if (end > this.#at) this.#push('text', source.slice(this.#at, end), this.#at);
+      if (open < 0) return false;
+      this.#at = open;
+      const inside = open + (trims ? 4 : 2);
+      if (!source.startsWith('/*', inside)) {
+        this.#take('open', 2);
+        this.#at = inside;
+        return true;
+      }
+      if (!this.#comment(inside)) return false;
+    }
+  }
+
+  #comment(start: number): boolean {
+    const end = this.#source.indexOf('*/', start + 2);
+    if (end < 0) return this.#fail('unclosed comment', start);
+    this.#at = end + 2;
+    if (this.#closeLength() === 0) return this.#fail('"}}" must follow the end of a comment', start);
+    this.#skipClose();
+    return true;
+  }
+
+  /** Returns the length of a `}}` or ` -}}` at the current position, or 0 if there is none. */
+  #closeLength(): number {
+    if (this.#source.startsWith('}}', this.#at)) return 2;
+    return /[ \t\r\n]/.test(this.#source[this.#at] ?? '') && this.#source.startsWith('-}}', this.#at + 1) ? 4 : 0;
+  }
+
+  #skipClose(): void {
+    const length = this.#closeLength();
+    this.#at += length;
+    while (length === 4 && /[ \t\r\n]/.test(this.#source[this.#at] ?? '')) this.#at++;
+  }
+
+  /** Reads everything up to `}}`. Returns false after an error. */
+  #action(): boolean {
+    let parens = 0;
+    while (this.#closeLength() === 0) {
+      if (!this.#inside()) return false;
+      const { kind, at } = this.#tokens.at(-1)!;
+      if (kind === 'left paren') parens++;
+      if (kind === 'right paren' && --parens < 0) {
+        this.#tokens.pop();
+        return this.#fail('")" without a "("', at);
+      }
+    }
+    if (parens > 0) return this.#fail('"(" without a ")"');
+    this.#push('close', '}}', this.#at + this.#closeLength() - 2);
+    this.#skipClose();
+    return true;
+  }
+
+  #inside(): boolean {
+    const source = this.#source;
+    const char = source[this.#at];
+    if (char === undefined) return this.#fail('unclosed action: "}}" is missing');
+    if (/[ \t\r\n]/.test(char)) return this.#space();
+    if (char === ':') return source[this.#at + 1] === '=' ? this.#take('declare', 2) : this.#fail('expected ":="');
+    if (SINGLE[char] !== undefined) return this.#take(SINGLE[char], 1);
+    if (char === '"' || char === "'") return this.#quoted(char);
+    if (char === '`') {
+      const end = source.indexOf('`', this.#at + 1);
+      return end < 0 ? this.#fail('unclosed raw string') : this.#take('string', end + 1 - this.#at);
+    }
+    if (char === '$') return this.#name('variable', 1);
+    if (char === '.' && !/[0-9]/.test(source[this.#at + 1] ?? '')) return this.#name('field', 1);
+    if (/[-+.0-9]/.test(char)) return this.#number();
+    if (isNameRune(runeAt(source, this.#at).code)) return this.#name('identifier', 0);
+    if (/[!-~]/.test(char)) return this.#take('sign', 1);
+    return this.#fail('unexpected character');
+  }
+
+  #space(): true {
+    let end = this.#at;
+    while (/[ \t\r\n]/.test(this.#source[end] ?? '')) end++;
+    // The last space belongs to a trim marker.
+    if (this.#source.startsWith('-}}', end)) end--;
+    return this.#take('space', end - this.#at);
+  }
+
+  #quoted(quote: string): boolean {
+    const kind = quote === '"' ? 'string' : 'character';
+    for (let at = this.#at + 1; at < this.#source.length && this.#source[at] !== '\n'; at++) {
+      if (this.#source[at] === quote) return this.#take(kind, at + 1 - this.#at);
+      if (this.#source[at] === '\\' && this.#source[at + 1] !== '\n') at++;
+    }
+    return this.#fail(`${kind} without a closing ${quote}`);
+  }
+
+  #number(): boolean {
+    NUMBER.lastIndex = this.#at;
+    let length = NUMBER.exec(this.#source)![0].length;
+    if (/[-+]/.test(this.#source[this.#at + length] ?? '')) {
+      NUMBER.lastIndex = this.#at + length;
+      const imaginary = NUMBER.exec(this.#source)![0];
+      length += imaginary.length;
+      if (!imaginary.endsWith('i')) return this.#fail('invalid number');
+    }
+    const next = this.#at + length;
+    if (next < this.#source.length && isNameRune(runeAt(this.#source, next).code)) return this.#fail('invalid number');
+    return this.#take('number', length);
+  }
+
+  /** Reads a word after `lead` signs ($ or .). Fails if the next character cannot follow a word. */
+  #name(kind: 'identifier' | 'field' | 'variable', lead: number): boolean {
+    const source = this.#source;
+    let end = this.#at + lead;
+    while (end < source.length) {
+      const { code, width } = runeAt(source, end);
+      if (!isNameRune(code)) break;
+      end += width;
+    }
+    if (end < source.length && !/[ \t\r\n.,|:()]/.test(source[end]!) && !source.startsWith('}}', end)) {
+      return this.#fail('unexpected character after a name', end);
+    }
+    const length = end - this.#at;
+    const word = source.slice(this.#at, end);
+    if (kind === 'field' && length === 1) return this.#take('dot', 1);
+    if (kind !== 'identifier') return this.#take(kind, length);
+    if (word === 'true' || word === 'false') return this.#take('bool', length);
+    if (word === 'nil') return this.#take('nil', length);
+    return this.#take(KEYWORDS.has(word) ? 'keyword' : 'identifier', length);
+  }
+}
+
+/** Returns all tokens. The last one is `end of file` or `error`. */
+export function lex(source: ByteString): Token[] {
+  return new Lexer(source).run();
+}

@@ -1,0 +1,386 @@
+/**
+ * Parses a Go template and checks the names of its functions and variables. Throws {@link GoTemplateError} with the
+ * line and column of the first mistake.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { excerpt, GoTemplateError, positionAt } from './errors.ts';
+import { lex, type Token, type TokenKind } from './lexer.ts';
+import { parseCharacter, parseNumber, unquoteString } from './literals.ts';
+import type { Command, Operand, Pipeline, Statement } from './nodes.ts';
+
+/** Limit on nested parentheses and blocks. */
+export const NESTING_MAX = 500;
+
+/** The main template and all `define` and `block` templates, by name. */
+export type ParsedTemplates = ReadonlyMap<ByteString, readonly Statement[]>;
+
+export interface ParserOptions {
+  /** The file name in error messages. */
+  readonly file: string;
+  /** The name with which `{{template}}` can call the file itself. */
+  readonly name: ByteString;
+  /** Returns undefined if the function exists, otherwise an addition to the error message, which may be ''. */
+  missingFunction(name: string): string | undefined;
+}
+
+const OPERANDS: ReadonlySet<TokenKind> = new Set([
+  'bool',
+  'character',
+  'dot',
+  'field',
+  'identifier',
+  'left paren',
+  'nil',
+  'number',
+  'string',
+  'variable',
+]);
+/** Operands that cannot receive the result of the previous command. */
+const CONSTANTS = new Set(['bool', 'dot', 'nil', 'number', 'string']);
+
+interface Body {
+  statements: Statement[];
+  /** The keyword that ended the body. */
+  ended: 'end' | 'else';
+}
+
+class Parser {
+  readonly #source: ByteString;
+  readonly #options: ParserOptions;
+  readonly #tokens: readonly Token[];
+  readonly #templates = new Map<ByteString, readonly Statement[]>();
+  #next = 0;
+  /** Index of the furthest token that was read. Go reports mistakes at this position. */
+  #seen = 0;
+  #variables: ByteString[] = ['$'];
+  #ranges = 0;
+  #depth = 0;
+
+  constructor(source: ByteString, options: ParserOptions) {
+    this.#source = source;
+    this.#options = options;
+    this.#tokens = lex(source);
+  }
+
+  parse(): ParsedTemplates {
+    try {
+      const main: Statement[] = [];
+      for (let token = this.#peek(); token.kind !== 'end of file'; token = this.#peek()) {
+        if (token.kind === 'open' && this.#define()) continue;
+        const item = this.#statement();
+        if (typeof item === 'string')
+          this.#fail(`{{${item}}} without an {{if}}, {{range}}, {{with}}, {{define}} or {{block}}`);
+        main.push(item);
+      }
+      this.#add(this.#options.name, main);
+      return this.#templates;
+    } catch (error) {
+      if (error instanceof RangeError) this.#fail('nested too deeply');
+      throw error;
+    }
+  }
+
+  #fail(message: string, at = this.#tokens[this.#seen]!.at): never {
+    const { line, column } = positionAt(this.#source, at);
+    throw new GoTemplateError(`${this.#options.file}:${line}:${column}: ${message}`);
+  }
+
+  #peek(): Token {
+    this.#seen = Math.max(this.#seen, this.#next);
+    return this.#tokens[this.#next]!;
+  }
+
+  #take(): Token {
+    const token = this.#peek();
+    if (token.kind === 'error') this.#fail(token.text);
+    if (token.kind !== 'end of file') this.#next++;
+    return token;
+  }
+
+  #skipSpace(): Token {
+    while (this.#peek().kind === 'space') this.#next++;
+    return this.#peek();
+  }
+
+  #unexpected(token: Token, context: string): never {
+    if (token.kind === 'error') this.#fail(token.text);
+    const what = token.kind === 'end of file' ? 'the end of the file' : JSON.stringify(excerpt(token.text));
+    this.#fail(`unexpected ${what} in ${context}`);
+  }
+
+  #expect(kind: TokenKind, context: string): Token {
+    const token = this.#skipSpace();
+    if (token.kind !== kind) this.#unexpected(token, context);
+    return this.#take();
+  }
+
+  #add(name: ByteString, statements: readonly Statement[]): void {
+    const blank = (list: readonly Statement[]) =>
+      list.every((item) => item.kind === 'text' && !/[^ \t\r\n\v\f]/.test(item.text));
+    const known = this.#templates.get(name);
+    if (known !== undefined && !blank(known)) {
+      if (!blank(statements)) this.#fail(`template ${JSON.stringify(excerpt(name))} is defined twice`);
+      return;
+    }
+    this.#templates.set(name, statements);
+  }
+
+  /** Parses `{{define "name"}}...{{end}}` at the top level. Returns false if something else begins here. */
+  #define(): boolean {
+    const start = this.#next;
+    this.#take();
+    const word = this.#skipSpace();
+    if (word.kind !== 'keyword' || word.text !== 'define') {
+      this.#next = start;
+      return false;
+    }
+    this.#take();
+    const name = this.#templateName('{{define}}');
+    this.#expect('close', '{{define}}');
+    this.#add(name, this.#separateBody('{{define}}'));
+    return true;
+  }
+
+  /** Parses the body of a separate template. It cannot use outer variables or end an outer loop. */
+  #separateBody(context: string): Statement[] {
+    const [variables, ranges] = [this.#variables, this.#ranges];
+    this.#variables = ['$'];
+    this.#ranges = 0;
+    const { statements, ended } = this.#body();
+    if (ended !== 'end') this.#fail(`unexpected {{else}} in ${context}`);
+    this.#variables = variables;
+    this.#ranges = ranges;
+    return statements;
+  }
+
+  #templateName(context: string): ByteString {
+    const token = this.#expect('string', context);
+    return unquoteString(token.text) ?? this.#fail('invalid escape in a string', token.at);
+  }
+
+  #body(): Body {
+    this.#enter();
+    const statements: Statement[] = [];
+    while (this.#skipSpace().kind !== 'end of file') {
+      const item = this.#statement();
+      if (typeof item === 'string') {
+        this.#depth--;
+        return { statements, ended: item };
+      }
+      statements.push(item);
+    }
+    return this.#fail('the file ends before {{end}}');
+  }
+
+  #enter(): void {
+    if (++this.#depth > NESTING_MAX) this.#fail(`more than ${NESTING_MAX} nested blocks or parentheses`);
+  }
+
+  #statement(): Statement | 'end' | 'else' {
+    const token = this.#skipSpace();
+    if (token.kind === 'text') {
+      this.#take();
+      return { kind: 'text', at: token.at, text: token.text };
+    }
+    if (token.kind !== 'open') this.#unexpected(token, 'the template');
+    this.#take();
+    const word = this.#skipSpace();
+    if (word.kind === 'keyword') return this.#keyword(this.#take());
+    return { kind: 'action', at: word.at, pipeline: this.#pipeline('an action', 'close') };
+  }
+
+  #keyword(word: Token): Statement | 'end' | 'else' {
+    switch (word.text) {
+      case 'end':
+        this.#expect('close', '{{end}}');
+        return 'end';
+      case 'else': {
+        const next = this.#skipSpace();
+        if (next.kind !== 'keyword' || (next.text !== 'if' && next.text !== 'with')) this.#expect('close', '{{else}}');
+        return 'else';
+      }
+      case 'break':
+      case 'continue':
+        this.#expect('close', `{{${word.text}}}`);
+        if (this.#ranges === 0) this.#fail(`{{${word.text}}} outside {{range}}`);
+        return { kind: word.text, at: word.at };
+      case 'if':
+      case 'with':
+      case 'range':
+        return this.#control(word.text);
+      case 'template':
+        return this.#template();
+      case 'block':
+        return this.#block();
+      default:
+        return this.#unexpected(word, 'an action');
+    }
+  }
+
+  #control(kind: 'if' | 'with' | 'range'): Statement {
+    const outer = this.#variables.length;
+    const pipeline = this.#pipeline(`{{${kind}}}`, 'close');
+    if (kind === 'range') this.#ranges++;
+    const { statements: body, ended } = this.#body();
+    if (kind === 'range') this.#ranges--;
+    let otherwise: Statement[] = [];
+    if (ended === 'else') {
+      const next = this.#skipSpace();
+      if (next.kind === 'keyword' && next.text === kind && kind !== 'range') {
+        // For `{{else if}}`, a single {{end}} closes the whole chain.
+        this.#take();
+        this.#enter();
+        otherwise = [this.#control(kind)];
+        this.#depth--;
+      } else {
+        const last = this.#body();
+        if (last.ended !== 'end') this.#fail('unexpected second {{else}}');
+        otherwise = last.statements;
+      }
+    }
+    this.#variables.length = outer;
+    return { kind, at: pipeline.at, pipeline, body, otherwise };
+  }
+
+  #template(): Statement {
+    const { at } = this.#skipSpace();
+    const name = this.#templateName('{{template}}');
+    const closed = this.#skipSpace().kind === 'close';
+    if (closed) this.#take();
+    return { kind: 'template', at, name, pipeline: closed ? undefined : this.#pipeline('{{template}}', 'close') };
+  }
+
+  #block(): Statement {
+    const { at } = this.#skipSpace();
+    const name = this.#templateName('{{block}}');
+    const pipeline = this.#pipeline('{{block}}', 'close');
+    this.#add(name, this.#separateBody('{{block}}'));
+    return { kind: 'template', at, name, pipeline };
+  }
+
+  #pipeline(context: string, end: 'close' | 'right paren'): Pipeline {
+    const { at } = this.#skipSpace();
+    const { variables, assigns } = this.#declarations(context);
+    const commands: Command[] = [];
+    for (;;) {
+      const token = this.#skipSpace();
+      if (token.kind === end) {
+        this.#take();
+        break;
+      }
+      if (!OPERANDS.has(token.kind)) this.#unexpected(token, context);
+      commands.push(this.#command());
+    }
+    if (commands.length === 0) this.#fail(`${context} needs a value`);
+    const constant = commands.findIndex((command, index) => index > 0 && CONSTANTS.has(command.operands[0].kind));
+    if (constant > 0)
+      this.#fail(`part ${constant + 1} of the pipeline is not a function and cannot use the previous result`);
+    return { kind: 'pipeline', at, variables, assigns, commands };
+  }
+
+  /** Parses `$x :=`, `$x =` or, in a range, `$i, $x :=`. */
+  #declarations(context: string): { variables: ByteString[]; assigns: boolean } {
+    const variables: ByteString[] = [];
+    for (;;) {
+      const start = this.#next;
+      const variable = this.#skipSpace();
+      if (variable.kind !== 'variable') {
+        if (variables.length > 0 && variable.kind !== 'close' && variable.kind !== 'right paren')
+          this.#fail(`expected a variable after the comma in ${context}`);
+        return { variables, assigns: false };
+      }
+      this.#take();
+      const sign = this.#skipSpace();
+      const comma = sign.kind === 'sign' && sign.text === ',';
+      if (!comma && sign.kind !== 'declare' && sign.kind !== 'assign') {
+        this.#next = start;
+        return { variables, assigns: false };
+      }
+      this.#take();
+      variables.push(variable.text);
+      this.#variables.push(variable.text);
+      if (!comma) return { variables, assigns: sign.kind === 'assign' };
+      if (context !== '{{range}}' || variables.length > 1) this.#fail(`too many variables in ${context}`);
+    }
+  }
+
+  #command(): Command {
+    const { at } = this.#skipSpace();
+    const operands: Operand[] = [];
+    for (;;) {
+      this.#skipSpace();
+      const operand = this.#operand();
+      if (operand !== undefined) operands.push(operand);
+      const token = this.#peek();
+      if (token.kind === 'space') {
+        this.#take();
+        continue;
+      }
+      if (token.kind === 'pipe') this.#take();
+      else if (token.kind !== 'close' && token.kind !== 'right paren') this.#unexpected(token, 'an operand');
+      break;
+    }
+    const [first, ...others] = operands;
+    if (first === undefined) this.#fail('a part of the pipeline is empty');
+    return { kind: 'command', at, operands: [first, ...others] };
+  }
+
+  /** Parses a term and the fields after it. */
+  #operand(): Operand | undefined {
+    const term = this.#term();
+    const { kind, at } = this.#peek();
+    if (term === undefined || kind !== 'field') return term;
+    const names: ByteString[] = [];
+    while (this.#peek().kind === 'field') names.push(this.#take().text.slice(1));
+    if (term.kind === 'field') return { ...term, at, names: [...term.names, ...names] };
+    if (term.kind === 'variable') return { ...term, at, names };
+    if (CONSTANTS.has(term.kind)) this.#fail('a constant has no fields');
+    return { kind: 'chain', at, of: term, names };
+  }
+
+  #term(): Operand | undefined {
+    const token = this.#peek();
+    if (!OPERANDS.has(token.kind)) return undefined;
+    const { kind, text, at } = this.#take();
+    switch (kind) {
+      case 'identifier': {
+        const missing = this.#options.missingFunction(text);
+        if (missing !== undefined) this.#fail(`function "${excerpt(text)}" not defined${missing}`, at);
+        return { kind: 'function', at, name: text };
+      }
+      case 'dot':
+      case 'nil':
+        return { kind, at };
+      case 'variable':
+        if (!this.#variables.includes(text)) this.#fail(`variable ${excerpt(text)} is not defined here`, at);
+        return { kind: 'variable', at, name: text, names: [] };
+      case 'field':
+        return { kind: 'field', at, names: [text.slice(1)] };
+      case 'bool':
+        return { kind: 'bool', at, value: text === 'true' };
+      case 'string':
+        return {
+          kind: 'string',
+          at,
+          written: text,
+          value: unquoteString(text) ?? this.#fail('invalid escape in a string'),
+        };
+      case 'left paren': {
+        this.#enter();
+        const pipeline = this.#pipeline('parentheses', 'right paren');
+        this.#depth--;
+        return pipeline;
+      }
+      default: {
+        const literal = kind === 'character' ? parseCharacter(text) : parseNumber(text);
+        if (literal === 'overflow') this.#fail(`${excerpt(text)} is too large for an integer`);
+        return { kind: 'number', at, literal: literal ?? this.#fail(`${excerpt(text)} is not a ${kind}`) };
+      }
+    }
+  }
+}
+
+/** Throws {@link GoTemplateError}. */
+export function parseTemplates(source: ByteString, options: ParserOptions): ParsedTemplates {
+  return new Parser(source, options).parse();
+}

@@ -1,0 +1,161 @@
+/**
+ * Prints values like Go's fmt: `%v` and its variants for all types, and `%!d(string=x)` for a verb that a type does not
+ * support. The budget limits the length of the text.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { Budget } from './budget.ts';
+import {
+  type Flags,
+  formatCharacter,
+  formatHexText,
+  formatInteger,
+  formatNumber,
+  formatQuoted,
+  formatQuotedCharacter,
+  formatText,
+  formatUnicode,
+  noFlags,
+  pad,
+} from './format.ts';
+import { GoTime } from './time.ts';
+import { GoComplex, GoInteger, GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
+
+const BASES: Readonly<Record<string, 2 | 8 | 10 | 16>> = { b: 2, o: 8, O: 8, d: 10, v: 10, x: 16, X: 16 };
+
+export class Printer {
+  text: ByteString = '';
+  flags: Flags = noFlags();
+  readonly #budget: Budget;
+
+  constructor(budget: Budget) {
+    this.#budget = budget;
+  }
+
+  write(text: ByteString): void {
+    this.#budget.make(this.text.length + text.length, text.length);
+    this.text += text;
+  }
+
+  /** Prints one argument of printf with a verb. */
+  argument(value: GoValue, verb: string): void {
+    if (value === undefined || value === null) {
+      if (verb === 'v' || verb === 'T') this.write(pad('<nil>', this.flags));
+      else this.write(`%!${verb}(<nil>)`);
+    } else if (verb === 'T') this.write(formatText(typeName(value), this.flags));
+    else this.#value(value, verb);
+  }
+
+  #value(value: GoValue, verb: string): void {
+    this.#budget.spend(1);
+    if (value === undefined || value === null) this.write(this.flags.sharpV ? 'interface {}(nil)' : '<nil>');
+    else if (typeof value === 'string') this.#string(value, value, verb);
+    else if (typeof value === 'bigint') this.#integer(value, value, verb);
+    else if (typeof value === 'number') this.#float(value, verb);
+    else if (typeof value === 'boolean') {
+      if (verb === 't' || verb === 'v') this.write(pad(String(value), this.flags));
+      else this.#unsuited(value, verb);
+    } else if (value instanceof GoList) this.#list(value, verb);
+    else if (value instanceof GoMap) this.#map(value, verb);
+    else if (value instanceof GoStruct) this.#struct(value, verb);
+    else if (value instanceof GoComplex) this.#complex(value, verb);
+    else if (value instanceof GoTime) this.#string(value.toText(), value, verb);
+    else if (value.text !== undefined && 'vsxXq'.includes(verb) && !this.flags.sharpV)
+      this.#string(value.text, value, verb);
+    else this.#integer(value.value, value, verb);
+  }
+
+  /**
+   * Prints `%!d(string=x)`: the verb, the type, and the value as `%v` with the same flags. A time.Month is shown as a
+   * number.
+   */
+  #unsuited(value: GoValue, verb: string): void {
+    this.write(`%!${verb}(${typeName(value)}=`);
+    if (value instanceof GoInteger) this.#integer(value.value, value, 'v');
+    else this.#value(value, 'v');
+    this.write(')');
+  }
+
+  /** `original` is the value shown if the verb is not supported. `text` may be its string form. */
+  #string(text: ByteString, original: GoValue, verb: string): void {
+    const { flags } = this;
+    if (verb === 'q' || flags.sharpV) this.#budget.spend(text.length);
+    else if (flags.width !== undefined || flags.precision !== undefined) this.#budget.letters(text);
+    else this.#budget.read(text.length);
+    if (verb === 's' || (verb === 'v' && !flags.sharpV)) this.write(formatText(text, flags));
+    else if (verb === 'q' || verb === 'v') this.write(formatQuoted(text, flags));
+    else if (verb === 'x' || verb === 'X') this.write(formatHexText(text, flags, verb === 'X'));
+    else this.#unsuited(original, verb);
+  }
+
+  #integer(value: bigint, original: GoValue, verb: string): void {
+    const { flags } = this;
+    const base = BASES[verb];
+    if (verb === 'v' && flags.sharpV && original instanceof GoInteger && original.unsigned) {
+      this.write(formatInteger(value, 16, verb, { ...flags, sharp: true }));
+    } else if (base !== undefined) this.write(formatInteger(value, base, verb, flags));
+    else if (verb === 'c') this.write(formatCharacter(value, flags));
+    else if (verb === 'q') this.write(formatQuotedCharacter(value, flags));
+    else if (verb === 'U') this.write(formatUnicode(value, flags));
+    else this.#unsuited(original, verb);
+  }
+
+  #float(value: number, verb: string): void {
+    if ('vbgGxX'.includes(verb)) this.write(formatNumber(value, verb, this.flags));
+    else if ('feEF'.includes(verb)) this.write(formatNumber(value, verb === 'F' ? 'f' : verb, this.flags, 6));
+    else this.#unsuited(value, verb);
+  }
+
+  #complex(value: GoComplex, verb: string): void {
+    if (!'vbgGxXfFeE'.includes(verb)) {
+      this.#unsuited(value, verb);
+      return;
+    }
+    const { flags } = this;
+    this.write('(');
+    this.#float(value.real, verb);
+    this.flags = { ...flags, plus: true };
+    this.#float(value.imaginary, verb);
+    this.flags = flags;
+    this.write('i)');
+  }
+
+  #list(list: GoList, verb: string): void {
+    const { sharpV } = this.flags;
+    if (sharpV) this.write(list.isNil ? `${list.type}(nil)` : `${list.type}{`);
+    else this.write('[');
+    if (sharpV && list.isNil) return;
+    for (let i = 0; i < list.length; i++) {
+      if (i > 0) this.write(sharpV ? ', ' : ' ');
+      this.#value(list.at(i), verb);
+    }
+    this.write(sharpV ? '}' : ']');
+  }
+
+  #map(map: GoMap, verb: string): void {
+    const { sharpV } = this.flags;
+    if (sharpV) this.write(map.isNil ? `${typeName(map)}(nil)` : `${typeName(map)}{`);
+    else this.write('map[');
+    if (sharpV && map.isNil) return;
+    map.sortedKeys().forEach((key, index) => {
+      if (index > 0) this.write(sharpV ? ', ' : ' ');
+      this.#value(key, verb);
+      this.write(':');
+      this.#value(map.entries.get(key), verb);
+    });
+    this.write(sharpV ? '}' : ']');
+  }
+
+  #struct(struct: GoStruct, verb: string): void {
+    const { sharpV, plusV } = this.flags;
+    const pointer = struct.type.startsWith('*');
+    this.write(`${pointer ? '&' : ''}${sharpV ? struct.type.replace('*', '') : ''}{`);
+    let first = true;
+    for (const [name, value] of struct.fields) {
+      if (!first) this.write(sharpV ? ', ' : ' ');
+      if (sharpV || plusV) this.write(`${name}:`);
+      this.#value(value, verb);
+      first = false;
+    }
+    this.write('}');
+  }
+}

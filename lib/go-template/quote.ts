@@ -1,0 +1,55 @@
+/** Go's quoted literals (`%q`, `%#v`): strings and characters with escapes for everything that is not printable. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { encodeRune, isInvalid, isPrintable, RUNE_ERROR, RUNE_MAX, runeAt } from '../text/runes.ts';
+
+const ESCAPES: Readonly<Record<number, string>> = {
+  7: '\\a',
+  8: '\\b',
+  9: '\\t',
+  10: '\\n',
+  11: '\\v',
+  12: '\\f',
+  13: '\\r',
+  92: '\\\\',
+};
+
+function hex(value: number, digits: number): string {
+  return value.toString(16).padStart(digits, '0');
+}
+
+function escaped(code: number, quote: string, asciiOnly: boolean): ByteString {
+  if (code === quote.charCodeAt(0)) return `\\${quote}`;
+  const known = ESCAPES[code];
+  if (known !== undefined) return known;
+  if (code < 0x7f ? code >= 0x20 : !asciiOnly && isPrintable(code)) return encodeRune(code);
+  if (code < 0x20 || code === 0x7f) return `\\x${hex(code, 2)}`;
+  return code < 0x10000 ? `\\u${hex(code, 4)}` : `\\U${hex(code, 8)}`;
+}
+
+/** Returns a string in double quotes. Bytes that are not UTF-8 become escapes such as `\xff`. */
+export function quoteString(text: ByteString, asciiOnly = false): ByteString {
+  let out = '"';
+  for (let at = 0; at < text.length; ) {
+    const rune = runeAt(text, at);
+    out += isInvalid(rune) ? `\\x${hex(text.charCodeAt(at), 2)}` : escaped(rune.code, '"', asciiOnly);
+    at += rune.width;
+  }
+  return `${out}"`;
+}
+
+/** Returns a character in single quotes, or U+FFFD for an invalid code point. */
+export function quoteRune(code: number, asciiOnly = false): ByteString {
+  const valid = code >= 0 && code <= RUNE_MAX && (code < 0xd800 || code > 0xdfff);
+  return `'${escaped(valid ? code : RUNE_ERROR, "'", asciiOnly)}'`;
+}
+
+/** Returns whether the text can be written as a raw string. */
+export function canBackquote(text: ByteString): boolean {
+  for (let at = 0; at < text.length; ) {
+    const rune = runeAt(text, at);
+    if (isInvalid(rune) || rune.code === 0xfeff || rune.code === 0x60 || rune.code === 0x7f) return false;
+    if (rune.code < 0x20 && rune.code !== 9) return false;
+    at += rune.width;
+  }
+  return true;
+}

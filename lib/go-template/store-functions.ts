@@ -1,0 +1,99 @@
+/** confd's functions that read keys, with confd's results for unusual arguments too. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText, textToByteString } from '../text/byte-text.ts';
+import { BadPatternError } from '../text/glob.ts';
+import { basePath, cleanPath } from '../text/go-path.ts';
+import { GoCallError } from './errors.ts';
+import type { GoFunction, KeySource, RenderContext } from './function.ts';
+import { GoList, keyPair } from './values.ts';
+
+/** Returns the value of a key. Keys are absolute, so a name without a leading slash has no value. */
+function readValue(key: ByteString, { keys, budget }: RenderContext): ByteString | undefined {
+  if (!key.startsWith('/')) return undefined;
+  const value = keys.value(byteStringToText(key));
+  if (value !== undefined) budget.read(value.length);
+  return value === undefined ? undefined : textToByteString(value);
+}
+
+function missing(key: ByteString): GoCallError {
+  return new GoCallError(`key does not exist: ${byteStringToText(key)}`);
+}
+
+function pairs(pattern: ByteString, { keys, budget }: RenderContext): { key: ByteString; value: ByteString }[] {
+  let found: ReturnType<KeySource['glob']>;
+  const before = keys.visited;
+  try {
+    found = keys.glob(byteStringToText(pattern));
+  } catch (error) {
+    throw error instanceof BadPatternError ? new GoCallError(error.message) : error;
+  }
+  budget.spend(keys.visited - before);
+  return found.map(({ key, value }) => ({ key: textToByteString(key), value: textToByteString(value) }));
+}
+
+function names(list: readonly string[], { budget }: RenderContext): GoList {
+  budget.spend(list.length);
+  return new GoList('[]string', list.map(textToByteString));
+}
+
+function list(path: ByteString, context: RenderContext): GoList {
+  if (!path.startsWith('/')) return names([], context);
+  const clean = cleanPath(path);
+  // For the root, confd lists keys but no folders.
+  if (clean === '/')
+    return names(
+      context.keys.glob('/*').map(({ key }) => basePath(key)),
+      context,
+    );
+  return names(context.keys.list(byteStringToText(clean), !path.endsWith('/')), context);
+}
+
+function listDirectories(path: ByteString, context: RenderContext): GoList {
+  const clean = cleanPath(path);
+  if (!path.startsWith('/') || clean === '/') return names([], context);
+  return names(context.keys.listDirectories(byteStringToText(clean)), context);
+}
+
+export const storeFunctions: Readonly<Record<string, GoFunction>> = {
+  exists: {
+    parameters: ['string'],
+    run: ([key], context) => readValue(key as ByteString, context) !== undefined,
+  },
+  get: {
+    parameters: ['string'],
+    run: ([key], context) => {
+      const value = readValue(key as ByteString, context);
+      if (value === undefined) throw missing(key as ByteString);
+      return keyPair(key as ByteString, value);
+    },
+  },
+  getv: {
+    parameters: ['string'],
+    variadic: 'string',
+    run: ([key, fallback], context) => {
+      const value = readValue(key as ByteString, context) ?? fallback;
+      if (value === undefined) throw missing(key as ByteString);
+      return value;
+    },
+  },
+  gets: {
+    parameters: ['string'],
+    run: ([pattern], context) =>
+      new GoList(
+        'memkv.KVPairs',
+        pairs(pattern as ByteString, context).map(({ key, value }) => keyPair(key, value)),
+      ),
+  },
+  getvs: {
+    parameters: ['string'],
+    run: ([pattern], context) =>
+      new GoList(
+        '[]string',
+        pairs(pattern as ByteString, context)
+          .map(({ value }) => value)
+          .sort(),
+      ),
+  },
+  ls: { parameters: ['string'], run: ([path], context) => list(path as ByteString, context) },
+  lsdir: { parameters: ['string'], run: ([path], context) => listDirectories(path as ByteString, context) },
+};

@@ -1,0 +1,62 @@
+/**
+ * Go's text/template with confd's functions. A template is parsed once and rendered often. A render is synchronous,
+ * reads keys only through its context, and is stopped if it costs too much (budget.ts).
+ */
+import { basename } from 'node:path';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { textToByteString } from '../text/byte-text.ts';
+import { Budget } from './budget.ts';
+import { builtins } from './builtins.ts';
+import { confdFunctions, decryptingFunctions } from './confd-functions.ts';
+import { GoCallError } from './errors.ts';
+import { type ExecutableTemplate, Executor } from './executor.ts';
+import type { GoFunction, RenderContext } from './function.ts';
+import { INCLUDE_DEPTH_MAX, include } from './include.ts';
+import { parseTemplates } from './parser.ts';
+import { utilityFunctions } from './utility-functions.ts';
+import { type GoValue, keyPair } from './values.ts';
+
+const functions: ReadonlyMap<string, GoFunction> = new Map(
+  Object.entries({ ...builtins, ...utilityFunctions, ...confdFunctions, include }),
+);
+
+function missingFunction(name: string): string | undefined {
+  if (functions.has(name)) return undefined;
+  return decryptingFunctions.has(name) ? ': values encrypted with PGP cannot be read; store them as plain text' : '';
+}
+
+/** Files that templates include, by name. */
+export type Includes = ReadonlyMap<string, GoTemplate>;
+
+export class GoTemplate {
+  readonly #template: ExecutableTemplate;
+  readonly #includes: Includes;
+
+  /**
+   * `file` is the name in error messages. Throws {@link GoTemplateError} with line and column if the template is
+   * invalid.
+   */
+  constructor(file: string, source: ByteString, includes: Includes = new Map()) {
+    const name = textToByteString(basename(file));
+    const templates = parseTemplates(source, { file, name, missingFunction });
+    this.#template = { file, name, source, templates, functions };
+    this.#includes = includes;
+  }
+
+  /** Returns the output. Throws {@link GoTemplateError} with the position and the expression that failed. */
+  render(context: Omit<RenderContext, 'budget' | 'include'>): ByteString {
+    const { item } = context;
+    const dot = item && keyPair(textToByteString(item.key), textToByteString(item.value));
+    return this.#run({ ...context, budget: new Budget() }, dot, 0);
+  }
+
+  #run(context: RenderContext, data: GoValue, depth: number): ByteString {
+    const includeFile = (name: string, dot: GoValue): ByteString | undefined => {
+      if (depth === INCLUDE_DEPTH_MAX)
+        throw new GoCallError(`more than ${INCLUDE_DEPTH_MAX} includes within each other`);
+      const file = this.#includes.get(name);
+      return file === undefined ? undefined : file.#run(context, dot, depth + 1);
+    };
+    return new Executor(this.#template, { ...context, include: includeFile }).run(data);
+  }
+}

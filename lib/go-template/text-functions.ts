@@ -1,0 +1,152 @@
+/** confd's functions for text and lists, with the results of Go's strings, path and strconv packages. */
+import { createHash } from 'node:crypto';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { basePath, dirPath } from '../text/go-path.ts';
+import { runeCount, splitRunes, toLower, toUpper } from '../text/runes.ts';
+import { type Budget, ITEMS_MAX } from './budget.ts';
+import { GoCallError } from './errors.ts';
+import { type GoFunction, type Parameter, textFunction } from './function.ts';
+import { INT_MAX, INT_MIN } from './literals.ts';
+import { GoList, type GoStruct, type GoValue } from './values.ts';
+
+/** Splits text at a separator, or into characters if the separator is empty. */
+function pieces(text: ByteString, separator: ByteString, budget: Budget): ByteString[] {
+  if (separator === '') budget.items(runeCount(text));
+  const found = separator === '' ? splitRunes(text) : text.split(separator, ITEMS_MAX + 1);
+  budget.items(found.length);
+  return found;
+}
+
+function join(list: GoList, separator: ByteString, budget: Budget): ByteString {
+  const items = list.toArray() as ByteString[];
+  budget.spend(items.length);
+  budget.make(items.reduce((length, item) => length + item.length + separator.length, 0));
+  return items.join(separator);
+}
+
+/**
+ * Go's strings.Replace: replaces at most `count` times, or everywhere if `count` is negative. An empty `old` matches
+ * before every character and at the end.
+ */
+function replace(text: ByteString, old: ByteString, by: ByteString, count: bigint, budget: Budget): ByteString {
+  const parts = pieces(text, old, budget);
+  if (old === '') {
+    parts.unshift('');
+    parts.push('');
+  }
+  const places = parts.length - 1;
+  const times = count < 0n || count > BigInt(places) ? places : Number(count);
+  budget.make(text.length + times * by.length);
+  return (
+    parts.slice(0, times + 1).join(by) +
+    parts
+      .slice(times + 1)
+      .map((part) => old + part)
+      .join('')
+  );
+}
+
+function atoi(text: ByteString): bigint {
+  if (!/^[+-]?[0-9]+$/.test(text)) throw new GoCallError('the text is not a whole number');
+  const digits = text.replace(/^[+-]?0*(?=[0-9])/, '');
+  const value = digits.length > 20 ? INT_MAX + 1n : BigInt(text.startsWith('-') ? `-${digits}` : digits);
+  if (value < INT_MIN || value > INT_MAX) throw new GoCallError('the number does not fit into 64 bits');
+  return value;
+}
+
+const BOOLEANS = new Map<ByteString, boolean>([
+  ...['1', 't', 'T', 'TRUE', 'true', 'True'].map((text) => [text, true] as const),
+  ...['0', 'f', 'F', 'FALSE', 'false', 'False'].map((text) => [text, false] as const),
+]);
+
+function parseBool(text: ByteString): boolean {
+  const value = BOOLEANS.get(text);
+  if (value === undefined) throw new GoCallError('the text is neither true nor false');
+  return value;
+}
+
+function decodeBase64(text: ByteString): ByteString {
+  const clean = text.replace(/[\r\n]/g, '');
+  if (clean.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(clean)) throw new GoCallError('the text is not base64');
+  return Buffer.from(clean, 'base64').toString('latin1');
+}
+
+/**
+ * Returns the first four bytes of the text's SHA-256 as an IPv4 address, for Calico's router ids. BGP does not accept ids
+ * from 224.0.0.0 on, so these are moved down.
+ */
+function hashToIpv4(text: ByteString): ByteString {
+  const [first = 0, ...others] = createHash('sha256').update(Buffer.from(text, 'latin1')).digest().subarray(0, 4);
+  return [first > 223 ? first - 32 : first, ...others].join('.');
+}
+
+/** Changes the list itself, as confd does, so other variables that refer to it change too. */
+function rearrange(list: GoList, order: (items: GoValue[]) => GoValue[]): void {
+  for (const [index, item] of order(list.toArray()).entries()) list.set(index, item);
+}
+
+function reverse(value: GoValue, budget: Budget): GoValue {
+  // confd reverses only these two types; `gets` returns another one.
+  if (!(value instanceof GoList) || !['[]string', '[]memkv.KVPair'].includes(value.type)) return value;
+  budget.spend(value.length);
+  rearrange(value, (items) => items.reverse());
+  return value;
+}
+
+/** Steps for sorting, per item. */
+const SORT_STEPS = 4;
+
+function sorter(type: Parameter & ('[]string' | '[]memkv.KVPair'), length: (item: GoValue) => number): GoFunction {
+  return {
+    parameters: [type],
+    run: ([value], { budget }) => {
+      const list = value as GoList;
+      budget.spend(list.length * SORT_STEPS);
+      rearrange(list, (items) => items.sort((a, b) => length(a) - length(b)));
+      return list.as(type);
+    },
+  };
+}
+
+function letterFunction(run: (text: ByteString) => ByteString): GoFunction {
+  return {
+    parameters: ['string'],
+    run: ([text], { budget }) => {
+      budget.letters(text as ByteString);
+      return run(text as ByteString);
+    },
+  };
+}
+
+export const textFunctions: Readonly<Record<string, GoFunction>> = {
+  base: textFunction(1, basePath),
+  dir: textFunction(1, dirPath),
+  split: {
+    parameters: ['string', 'string'],
+    run: ([text, separator], { budget }) =>
+      new GoList('[]string', pieces(text as ByteString, separator as ByteString, budget)),
+  },
+  join: {
+    parameters: ['[]string', 'string'],
+    run: ([list, separator], { budget }) => join(list as GoList, separator as ByteString, budget),
+  },
+  toUpper: letterFunction(toUpper),
+  toLower: letterFunction(toLower),
+  contains: textFunction(2, (text, part) => text.includes(part)),
+  hasPrefix: textFunction(2, (text, part) => text.startsWith(part)),
+  hasSuffix: textFunction(2, (text, part) => text.endsWith(part)),
+  trimSuffix: textFunction(2, (text, end) => (end !== '' && text.endsWith(end) ? text.slice(0, -end.length) : text)),
+  replace: {
+    parameters: ['string', 'string', 'string', 'int'],
+    run: ([text, old, by, count], { budget }) =>
+      replace(text as ByteString, old as ByteString, by as ByteString, count as bigint, budget),
+  },
+  base64Encode: textFunction(1, (text) => Buffer.from(text, 'latin1').toString('base64')),
+  base64Decode: textFunction(1, decodeBase64),
+  parseBool: textFunction(1, parseBool),
+  atoi: textFunction(1, atoi),
+  hashToIPv4: textFunction(1, hashToIpv4),
+  reverse: { parameters: ['any'], run: ([value], { budget }) => reverse(value, budget) },
+  sortByLength: sorter('[]string', (item) => (item as ByteString).length),
+  sortKVByLength: sorter('[]memkv.KVPair', (item) => ((item as GoStruct).fields.get('Key') as ByteString).length),
+};

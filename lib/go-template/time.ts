@@ -1,0 +1,172 @@
+/**
+ * Go's time.Time for `datetime`: its text, its layouts (`2006-01-02`) and the methods that templates can call. Uses
+ * local time by default.
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { GoMethod } from './function.ts';
+import { GoInteger, type GoValue } from './values.ts';
+
+const MONTHS = 'January February March April May June July August September October November December'.split(' ');
+const DAYS = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.split(' ');
+/** All elements of a layout. If one begins with another, the longer one comes first. */
+const LAYOUT =
+  /January|Jan(?![a-z])|Monday|Mon(?![a-z])|MST|002|0[1-6]|15|1|2006|2|__2|_2(?!006)|[345]|PM|pm|[-Z]07(?:0000|:00:00|00|:00)?|[.,](?:0+|9+)(?![0-9])/g;
+
+/** Returns the abbreviation of the time zone (CET), or '' if it has none. */
+function zoneName(date: Date): string {
+  for (const locale of ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA']) {
+    const parts = new Intl.DateTimeFormat(locale, { timeZoneName: 'short' }).formatToParts(date);
+    const name = parts.find((part) => part.type === 'timeZoneName')?.value;
+    if (name !== undefined && /^[A-Z]{3,5}$/.test(name)) return name;
+  }
+  return '';
+}
+
+function two(value: number): string {
+  return String(value).padStart(2, '0');
+}
+
+function offsetText(minutes: number, element: string): string {
+  if (minutes === 0 && element.startsWith('Z')) return 'Z';
+  const colon = element.includes(':') ? ':' : '';
+  const hours = `${minutes < 0 ? '-' : '+'}${two(Math.trunc(Math.abs(minutes) / 60))}`;
+  if (element.length === 3) return hours;
+  const seconds = element.length >= 7 ? `${colon}00` : '';
+  return `${hours}${colon}${two(Math.abs(minutes) % 60)}${seconds}`;
+}
+
+export class GoTime {
+  readonly type = 'time.Time';
+  readonly utc: boolean;
+  readonly date: Date;
+  constructor(date: Date, utc = false) {
+    this.date = date;
+    this.utc = utc;
+  }
+
+  /** Offset from UTC in minutes, positive to the east. */
+  get #offset(): number {
+    return this.utc ? 0 : -this.date.getTimezoneOffset();
+  }
+
+  /** The local time, stored in the UTC fields of a date. */
+  get #wall(): Date {
+    return new Date(this.date.getTime() + this.#offset * 60_000);
+  }
+
+  toText(): ByteString {
+    return this.format('2006-01-02 15:04:05.999999999 -0700 MST');
+  }
+
+  format(layout: ByteString): ByteString {
+    const wall = this.#wall;
+    return layout.replace(LAYOUT, (element) => this.#element(element, wall));
+  }
+
+  #element(element: string, wall: Date): string {
+    const hour = wall.getUTCHours();
+    const simple: Readonly<Record<string, () => string>> = {
+      January: () => MONTHS[wall.getUTCMonth()]!,
+      Jan: () => MONTHS[wall.getUTCMonth()]!.slice(0, 3),
+      '1': () => String(wall.getUTCMonth() + 1),
+      '01': () => two(wall.getUTCMonth() + 1),
+      Monday: () => DAYS[wall.getUTCDay()]!,
+      Mon: () => DAYS[wall.getUTCDay()]!.slice(0, 3),
+      '2': () => String(wall.getUTCDate()),
+      _2: () => String(wall.getUTCDate()).padStart(2),
+      '02': () => two(wall.getUTCDate()),
+      '002': () => String(this.yearDay()).padStart(3, '0'),
+      __2: () => String(this.yearDay()).padStart(3),
+      '15': () => two(hour),
+      '3': () => String(hour % 12 || 12),
+      '03': () => two(hour % 12 || 12),
+      '4': () => String(wall.getUTCMinutes()),
+      '04': () => two(wall.getUTCMinutes()),
+      '5': () => String(wall.getUTCSeconds()),
+      '05': () => two(wall.getUTCSeconds()),
+      '2006': () => String(wall.getUTCFullYear()).padStart(4, '0'),
+      '06': () => two(wall.getUTCFullYear() % 100),
+      PM: () => (hour < 12 ? 'AM' : 'PM'),
+      pm: () => (hour < 12 ? 'am' : 'pm'),
+      MST: () => (this.utc ? 'UTC' : zoneName(this.date) || offsetText(this.#offset, '-07')),
+    };
+    const found = simple[element];
+    if (found !== undefined) return found();
+    if (/^[-Z]/.test(element)) return offsetText(this.#offset, element);
+    // Fraction of a second: `0` keeps trailing zeros, `9` drops them.
+    const digits = `${String(wall.getUTCMilliseconds()).padStart(3, '0')}000000`.slice(0, element.length - 1);
+    const shown = element[1] === '9' ? digits.replace(/0+$/, '') : digits;
+    return shown === '' ? '' : element[0] + shown;
+  }
+
+  yearDay(): number {
+    const wall = this.#wall;
+    return Math.floor((wall.getTime() - Date.UTC(wall.getUTCFullYear(), 0, 1)) / 86_400_000) + 1;
+  }
+
+  wallField(read: (wall: Date) => number): bigint {
+    return BigInt(read(this.#wall));
+  }
+
+  /** Adds calendar years, months and days. */
+  addDate(years: number, months: number, days: number): GoTime {
+    const later = new Date(this.#wall);
+    later.setUTCFullYear(later.getUTCFullYear() + years, later.getUTCMonth() + months, later.getUTCDate() + days);
+    return new GoTime(new Date(later.getTime() - this.#offset * 60_000), this.utc);
+  }
+}
+
+function field(read: (wall: Date) => number): GoMethod<GoTime> {
+  return { parameters: [], run: (time) => time.wallField(read) };
+}
+
+function since(unitsPerMs: number): GoMethod<GoTime> {
+  return {
+    parameters: [],
+    run: (time) => new GoInteger('int64', BigInt(Math.floor(time.date.getTime() * unitsPerMs))),
+  };
+}
+
+export const timeMethods: Readonly<Record<string, GoMethod<GoTime>>> = {
+  Format: { parameters: ['string'], run: (time, [layout]) => time.format(layout as ByteString) },
+  String: { parameters: [], run: (time) => time.toText() },
+  Unix: since(0.001),
+  UnixMilli: since(1),
+  UnixMicro: since(1_000),
+  UnixNano: { parameters: [], run: (time) => new GoInteger('int64', BigInt(time.date.getTime()) * 1_000_000n) },
+  Year: field((wall) => wall.getUTCFullYear()),
+  Month: {
+    parameters: [],
+    run: (time) => {
+      const month = time.wallField((wall) => wall.getUTCMonth());
+      return new GoInteger('time.Month', month + 1n, MONTHS[Number(month)]!);
+    },
+  },
+  Day: field((wall) => wall.getUTCDate()),
+  Weekday: {
+    parameters: [],
+    run: (time) => {
+      const day = time.wallField((wall) => wall.getUTCDay());
+      return new GoInteger('time.Weekday', day, DAYS[Number(day)]!);
+    },
+  },
+  YearDay: { parameters: [], run: (time) => BigInt(time.yearDay()) },
+  Hour: field((wall) => wall.getUTCHours()),
+  Minute: field((wall) => wall.getUTCMinutes()),
+  Second: field((wall) => wall.getUTCSeconds()),
+  Nanosecond: field((wall) => wall.getUTCMilliseconds() * 1_000_000),
+  UTC: { parameters: [], run: (time) => new GoTime(time.date, true) },
+  Local: { parameters: [], run: (time) => new GoTime(time.date) },
+  AddDate: {
+    parameters: ['int', 'int', 'int'],
+    run: (time, args) => {
+      const [years = 0, months = 0, days = 0] = args.map((value: GoValue) => Number(value as bigint));
+      return time.addDate(years, months, days);
+    },
+  },
+  Add: {
+    parameters: ['time.Duration'],
+    run: (time, [nanoseconds]) =>
+      new GoTime(new Date(time.date.getTime() + Number(nanoseconds as bigint) / 1e6), time.utc),
+  },
+};

@@ -1,0 +1,207 @@
+/**
+ * The functions that confd's maintained fork adds, with its names, order of arguments and results. Where a value is
+ * processed, it comes last, so that it can be piped.
+ */
+import { createHash } from 'node:crypto';
+import { hostname } from 'node:os';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText, textToByteString } from '../text/byte-text.ts';
+import { SPACE, toLower, toUpper } from '../text/runes.ts';
+import type { Budget } from './budget.ts';
+import { createMap } from './confd-functions.ts';
+import { GoCallError } from './errors.ts';
+import { type GoFunction, textFunction } from './function.ts';
+import { interfaceAddress } from './interface-address.ts';
+import { parseAnyJson, writeJson } from './json.ts';
+import { findPattern, PatternError, replacePattern } from './pattern.ts';
+import { print } from './printf.ts';
+import { quoteString } from './quote.ts';
+import { GoList, GoMap, GoStruct, type GoValue, isTrue, typeName } from './values.ts';
+import { wordFormats } from './word-quoting.ts';
+
+const SPACES = new RegExp(SPACE, 'g');
+
+/** Like `isTrue`, but a pair of two empty texts is empty, too. */
+function isEmpty(value: GoValue): boolean {
+  if (value instanceof GoStruct) return value.type !== '*net.SRV' && [...value.fields.values()].every(isEmpty);
+  return !isTrue(value);
+}
+
+function asMap(value: GoValue): GoMap {
+  if (value instanceof GoMap) return value;
+  if (value === undefined || value === null) return new GoMap(new Map());
+  throw new GoCallError(`expected a map, but the value is of type ${typeName(value)}`);
+}
+
+function asList(value: GoValue): readonly GoValue[] {
+  if (value instanceof GoList) return value.toArray();
+  if (value === undefined || value === null) return [];
+  throw new GoCallError(`expected a list, but the value is of type ${typeName(value)}`);
+}
+
+function anyList(items: GoValue[], budget: Budget): GoList {
+  budget.items(items.length);
+  return new GoList('[]interface {}', items);
+}
+
+function choose(yes: GoValue, no: GoValue, condition: GoValue): GoValue {
+  if (typeof condition !== 'boolean') throw new GoCallError('the condition is neither true nor false');
+  return condition ? yes : no;
+}
+
+function repeat(count: bigint, text: ByteString, budget: Budget): ByteString {
+  const times = Math.max(0, Number(count));
+  budget.make(times * text.length);
+  return text.repeat(text === '' ? 0 : times);
+}
+
+function indent(count: bigint, text: ByteString, budget: Budget): ByteString {
+  if (text === '') return '';
+  const columns = Math.max(0, Number(count));
+  budget.make(text.length + columns * text.split('\n').length);
+  const space = ' '.repeat(columns);
+  return space + text.replaceAll('\n', `\n${space}`);
+}
+
+/** Splits text at `_`, `-` and spaces, and where a word with a capital letter begins: `HTTPServer` has two words. */
+function words(text: ByteString): ByteString[] {
+  return byteStringToText(text)
+    .split(/[-_ ]+|(?<=[^-_ ])(?=\p{Lu}\p{Ll})|(?<=[^-_ \p{Lu}])(?=\p{Lu})/u)
+    .filter((word) => word !== '')
+    .map((word) => toLower(textToByteString(word)));
+}
+
+function camelCase(text: ByteString): ByteString {
+  const capital = (word: string) => {
+    const [first = ''] = byteStringToText(word);
+    const head = textToByteString(first);
+    return toUpper(head) + word.slice(head.length);
+  };
+  return words(text)
+    .map((word, index) => (index === 0 ? word : capital(word)))
+    .join('');
+}
+
+function wordFunction(run: (text: ByteString) => ByteString): GoFunction {
+  return {
+    parameters: ['string'],
+    run: ([text], { budget }) => {
+      budget.spend((text as ByteString).length);
+      return run(text as ByteString);
+    },
+  };
+}
+
+/** Creates a function for a pattern. Its processor time counts as steps. */
+function patternFunction(count: number, run: (...texts: string[]) => string | boolean): GoFunction {
+  return {
+    parameters: Array.from({ length: count }, () => 'string' as const),
+    run: (args, { budget }) => {
+      try {
+        const result = budget.timed(() => run(...args.map((text) => byteStringToText(text as ByteString))));
+        if (typeof result === 'boolean') return result;
+        budget.make(result.length);
+        return textToByteString(result);
+      } catch (error) {
+        throw error instanceof PatternError ? new GoCallError(error.message) : error;
+      }
+    },
+  };
+}
+
+/** Writes a text or number as one word. */
+function formatFunction(run: (text: ByteString) => ByteString): GoFunction {
+  return {
+    parameters: ['any'],
+    run: ([value], { budget }) => {
+      if (value === undefined || value === null || !/^(?:string|bigint|number|boolean)$/.test(typeof value)) {
+        throw new GoCallError(`expected a text, but the value is of type ${typeName(value)}`);
+      }
+      const text = print([value], budget);
+      budget.spend(text.length);
+      budget.make(text.length * 2);
+      return run(text);
+    },
+  };
+}
+
+export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
+  ...Object.fromEntries(Object.entries(wordFormats).map(([name, run]) => [name, formatFunction(run)])),
+
+  default: { parameters: ['any', 'any'], run: ([fallback, value]) => (isEmpty(value) ? fallback : value) },
+  ternary: { parameters: ['any', 'any', 'any'], run: ([yes, no, condition]) => choose(yes, no, condition) },
+  coalesce: { parameters: [], variadic: 'any', run: (values) => values.find((value) => !isEmpty(value)) ?? null },
+  empty: { parameters: ['any'], run: ([value]) => isEmpty(value) },
+
+  toJson: { parameters: ['any'], run: ([value], { budget }) => writeJson(value, budget) },
+  toPrettyJson: { parameters: ['any'], run: ([value], { budget }) => writeJson(value, budget, '  ') },
+  fromJson: { parameters: ['string'], run: ([text], { budget }) => parseAnyJson(text as ByteString, budget) },
+
+  indent: {
+    parameters: ['int', 'string'],
+    run: ([count, text], { budget }) => indent(count as bigint, text as ByteString, budget),
+  },
+  nindent: {
+    parameters: ['int', 'string'],
+    run: ([count, text], { budget }) => `\n${indent(count as bigint, text as ByteString, budget)}`,
+  },
+  quote: wordFunction(quoteString),
+  squote: textFunction(1, (text) => `'${text.replaceAll("'", "''")}'`),
+
+  regexMatch: patternFunction(2, (pattern, text) => findPattern(pattern!, text!) !== undefined),
+  regexFind: patternFunction(2, (pattern, text) => findPattern(pattern!, text!) ?? ''),
+  regexReplaceAll: patternFunction(3, (pattern, text, by) => replacePattern(pattern!, text!, by!)),
+
+  trimPrefix: textFunction(2, (text, start) => (text.startsWith(start) ? text.slice(start.length) : text)),
+  repeat: {
+    parameters: ['int', 'string'],
+    run: ([count, text], { budget }) => repeat(count as bigint, text as ByteString, budget),
+  },
+  nospace: wordFunction((text) => textToByteString(byteStringToText(text).replace(SPACES, ''))),
+  snakecase: wordFunction((text) => words(text).join('_')),
+  kebabcase: wordFunction((text) => words(text).join('-')),
+  camelcase: wordFunction(camelCase),
+
+  dict: { parameters: [], variadic: 'any', run: createMap },
+  list: { parameters: [], variadic: 'any', run: (values, { budget }) => anyList([...values], budget) },
+  hasKey: { parameters: ['any', 'string'], run: ([map, key]) => asMap(map).entries.has(key as ByteString) },
+  keys: {
+    parameters: ['any'],
+    run: ([map], { budget }) => {
+      const names = asMap(map).sortedKeys();
+      budget.items(names.length);
+      return new GoList('[]string', names);
+    },
+  },
+  values: {
+    parameters: ['any'],
+    run: ([value], { budget }) => {
+      const map = asMap(value);
+      return anyList(
+        map.sortedKeys().map((key) => map.entries.get(key)),
+        budget,
+      );
+    },
+  },
+  append: {
+    parameters: ['any', 'any'],
+    run: ([list, value], { budget }) => anyList([...asList(list), value], budget),
+  },
+  pluck: {
+    parameters: ['string'],
+    variadic: 'any',
+    run: ([key, ...maps], { budget }) =>
+      anyList(
+        maps
+          .map(asMap)
+          .filter(({ entries }) => entries.has(key as ByteString))
+          .map(({ entries }) => entries.get(key as ByteString)),
+        budget,
+      ),
+  },
+
+  sha256sum: textFunction(1, (text) => createHash('sha256').update(Buffer.from(text, 'latin1')).digest('hex')),
+  hostname: { parameters: [], run: () => textToByteString(hostname()) },
+  lookupIfaceIPV4: textFunction(1, (device) => interfaceAddress(byteStringToText(device), 'IPv4')),
+  lookupIfaceIPV6: textFunction(1, (device) => interfaceAddress(byteStringToText(device), 'IPv6')),
+};

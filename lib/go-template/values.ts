@@ -1,0 +1,158 @@
+/**
+ * Go's values as templates use them. A string is a byte string, an `int` is a bigint of 64 bits, a `float64` is a
+ * number. `undefined` means no value (a missing entry of a map), `null` means nil inside an interface (JSON's null).
+ */
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { GoTime } from './time.ts';
+
+export type GoValue =
+  | undefined
+  | null
+  | boolean
+  | bigint
+  | number
+  | ByteString
+  | GoInteger
+  | GoComplex
+  | GoList
+  | GoMap
+  | GoStruct
+  | GoTime;
+
+/** An integer of a type other than `int`. */
+export class GoInteger {
+  readonly type: string;
+  readonly value: bigint;
+  /** The printed text, for types with a String method (time.Month). */
+  readonly text: string | undefined;
+  constructor(type: string, value: bigint, text?: string) {
+    this.type = type;
+    this.value = value;
+    this.text = text;
+  }
+  get unsigned(): boolean {
+    return this.type.startsWith('uint');
+  }
+}
+
+/** A complex128. */
+export class GoComplex {
+  readonly real: number;
+  readonly imaginary: number;
+  constructor(real: number, imaginary: number) {
+    this.real = real;
+    this.imaginary = imaginary;
+  }
+}
+
+export type ListType = '[]string' | '[]int' | '[]interface {}' | '[]memkv.KVPair' | 'memkv.KVPairs' | '[]*net.SRV';
+
+/** A slice. Several slices can share the same items, so a change in one is visible in the others. */
+export class GoList {
+  readonly type: ListType;
+  readonly length: number;
+  readonly #items: GoValue[];
+  readonly #start: number;
+  /** The list keeps `items` and may change them. */
+  constructor(type: ListType, items: GoValue[], start = 0, length = items.length) {
+    this.type = type;
+    this.#items = items;
+    this.#start = start;
+    this.length = length;
+  }
+  /** Whether this is a nil slice. Only such an empty slice equals nil. */
+  get isNil(): boolean {
+    return this.#items === NIL_ITEMS;
+  }
+  /** Maximum end of a slice of this one. */
+  get capacity(): number {
+    return this.#items.length - this.#start;
+  }
+  at(index: number): GoValue {
+    return this.#items[this.#start + index];
+  }
+  set(index: number, value: GoValue): void {
+    this.#items[this.#start + index] = value;
+  }
+  slice(from: number, to: number): GoList {
+    return new GoList(this.type, this.#items, this.#start + from, to - from);
+  }
+  toArray(): GoValue[] {
+    return this.#items.slice(this.#start, this.#start + this.length);
+  }
+  /** Returns a list with the same items and another type. */
+  as(type: ListType): GoList {
+    return new GoList(type, this.#items, this.#start, this.length);
+  }
+}
+
+const NIL_ITEMS: GoValue[] = [];
+
+export function nilList(type: ListType): GoList {
+  return new GoList(type, NIL_ITEMS);
+}
+
+/** A map[string]interface {}. */
+export class GoMap {
+  readonly entries: ReadonlyMap<ByteString, GoValue>;
+  readonly isNil: boolean;
+  constructor(entries: ReadonlyMap<ByteString, GoValue>, isNil = false) {
+    this.entries = entries;
+    this.isNil = isNil;
+  }
+  /** Returns the keys in byte order, like `print` and `range` in Go. */
+  sortedKeys(): ByteString[] {
+    return [...this.entries.keys()].sort();
+  }
+}
+
+/** A struct, or a pointer to one. */
+export class GoStruct {
+  readonly type: string;
+  readonly fields: ReadonlyMap<string, GoValue>;
+  constructor(type: 'memkv.KVPair' | '*net.SRV', fields: ReadonlyMap<string, GoValue>) {
+    this.type = type;
+    this.fields = fields;
+  }
+}
+
+export function keyPair(key: ByteString, value: ByteString): GoStruct {
+  return new GoStruct(
+    'memkv.KVPair',
+    new Map([
+      ['Key', key],
+      ['Value', value],
+    ]),
+  );
+}
+
+/** Returns Go's name for the type of a value. */
+export function typeName(value: GoValue): string {
+  if (value === undefined || value === null) return 'interface {}';
+  if (typeof value === 'string') return 'string';
+  if (typeof value === 'bigint') return 'int';
+  if (typeof value === 'number') return 'float64';
+  if (typeof value === 'boolean') return 'bool';
+  if (value instanceof GoComplex) return 'complex128';
+  if (value instanceof GoMap) return 'map[string]interface {}';
+  return value.type;
+}
+
+/**
+ * Returns whether `if`, `with`, `and`, `or` and `not` treat a value as true. No value, false, 0 and everything empty
+ * are false.
+ */
+export function isTrue(value: GoValue): boolean {
+  if (value === undefined || value === null) return false;
+  if (value instanceof GoInteger) return value.value !== 0n;
+  if (value instanceof GoComplex) return value.real !== 0 || value.imaginary !== 0;
+  if (value instanceof GoList) return value.length > 0;
+  if (value instanceof GoMap) return value.entries.size > 0;
+  // NaN is not zero, so it is true.
+  return typeof value === 'number' ? value !== 0 : Boolean(value);
+}
+
+/** Wraps a number to 64 bits, like Go's `int`. */
+export function wrapInt(value: bigint): bigint {
+  return BigInt.asIntN(64, value);
+}

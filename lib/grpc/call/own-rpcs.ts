@@ -1,0 +1,45 @@
+/** Calls the RPCs of this server, guards included, on behalf of a client. */
+import { RosterError } from '../../../core/errors.ts';
+import type { Rpc } from '../../../core/rpc/rpc.ts';
+import { assert } from '../../../core/util/assert.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import type { CallContext, Method, StreamMethod, UnaryMethod } from './service.ts';
+
+export class OwnRpcs {
+  readonly #methods: ReadonlyMap<string, Method>;
+
+  constructor(methods: readonly Method[]) {
+    this.#methods = new Map(methods.map((method) => [method.path, method]));
+  }
+
+  /** Resolves with the response. Rejects with the RPC's error. Missing fields of the request have their defaults. */
+  async call<Req extends object, Res extends object>(
+    rpc: Rpc<Req, Res>,
+    call: CallContext,
+    request: Partial<Req> = {},
+  ): Promise<Res> {
+    const result = await this.ask(rpc, call, request);
+    if (result instanceof RosterError) throw result;
+    return result;
+  }
+
+  /** Like {@link call}, but resolves with the error. */
+  ask<Req extends object, Res extends object>(
+    rpc: Rpc<Req, Res>,
+    call: CallContext,
+    request: Partial<Req> = {},
+  ): Promise<Res | RosterError> {
+    const method: UnaryMethod<Req, Res> = this.#method(rpc, 'unary');
+    return new Promise((resolve) => method.handle(call, { ...defaults(rpc.request), ...request }, resolve));
+  }
+
+  stream<Req extends object, Res extends object>(rpc: Rpc<Req, Res>): StreamMethod<Req, Res> {
+    return this.#method(rpc, 'stream');
+  }
+
+  #method<K extends Method['kind']>({ path }: Rpc, kind: K): Extract<Method, { kind: K }> {
+    const method = this.#methods.get(path);
+    assert(method?.kind === kind, `${path} is not served here`);
+    return method as Extract<Method, { kind: K }>;
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * All limits of an HTTP/2 connection, with their defaults and the attack or failure that each one prevents. Sizes are
+ * in bytes, times in milliseconds.
+ */
+import { assert } from '../../../core/util/assert.ts';
+import { FRAME_BYTES_MAX, INITIAL_WINDOW_BYTES, WINDOW_BYTES_MAX } from './frames.ts';
+
+export interface Http2Limits {
+  /** Concurrent streams of a connection (SETTINGS_MAX_CONCURRENT_STREAMS); further ones are refused. */
+  readonly maxConcurrentStreams: number;
+  /** Receive window of a stream (SETTINGS_INITIAL_WINDOW_SIZE): request bytes in transit or unread. */
+  readonly streamWindowBytes: number;
+  /** Receive window of a connection, shared by its streams; at least 65,535. */
+  readonly connectionWindowBytes: number;
+
+  /** A decoded header list, counted as in RFC 9113 section 6.5.2; longer ones are answered with 431 (HPACK bomb). */
+  readonly headerListBytesMax: number;
+  /** An encoded header block across HEADERS and CONTINUATION frames (CONTINUATION flood, CVE-2024-27316). */
+  readonly headerBlockBytesMax: number;
+  /** CONTINUATION frames in one header block. */
+  readonly continuationsMax: number;
+  /** Settings in one SETTINGS frame. */
+  readonly settingsEntriesMax: number;
+
+  /** Bytes queued on one stream above which `sendData` returns false. */
+  readonly streamHighWaterBytes: number;
+  /**
+   * Bytes queued on one stream at which a further write resets it, because the sender ignores backpressure. A single
+   * chunk may exceed the limit.
+   */
+  readonly streamQueueBytesMax: number;
+  /** The same limit for all streams of a connection together. */
+  readonly connectionQueueBytesMax: number;
+  /** Output waiting for the socket above which DATA frames stay in the queues of their streams. */
+  readonly outputHighWaterBytes: number;
+  /**
+   * Output waiting for the socket above which nothing more is read from the peer, since it does not read its responses.
+   */
+  readonly outputPauseBytes: number;
+  /** Acknowledgements and resets written for a peer that does not read them (CVE-2019-9512, 9514, 9515). */
+  readonly repliesOwedMax: number;
+
+  /** Burst of streams reset by the peer, or by us because of its errors (CVE-2023-44487, CVE-2025-8671) ... */
+  readonly resetBurst: number;
+  /** ... and the rate sustained after that. Each stream that completes normally allows one more. */
+  readonly resetsPerSecond: number;
+  /**
+   * Burst of frames that do not advance a request (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown) ...
+   */
+  readonly controlFrameBurst: number;
+  /** ... and the rate sustained after that. Each frame that does advance a request allows two more. */
+  readonly controlFramesPerSecond: number;
+
+  /** From the start of the connection to the end of the client's preface, its SETTINGS frame included. */
+  readonly prefaceTimeoutMs: number;
+  /** From HEADERS to the last CONTINUATION. */
+  readonly headerTimeoutMs: number;
+  /** From a frame's first byte to its last. */
+  readonly frameTimeoutMs: number;
+  /**
+   * In this time, a stream with queued output must send `streamStallBytesMin` of it, or all (zero window, slow drip).
+   */
+  readonly streamStallTimeoutMs: number;
+  readonly streamStallBytesMin: number;
+  /** In this time, the socket must accept some of the output buffered in it. */
+  readonly writeStallTimeoutMs: number;
+  /** Time for the peer to read the final GOAWAY before the socket is closed. */
+  readonly lingerMs: number;
+
+  /** Minimum interval between client pings. The third violation closes the connection (grpc-go's policy). */
+  readonly keepaliveMinTimeMs: number;
+  /** Minimum interval between client pings while no stream is open. */
+  readonly keepaliveIdleMinTimeMs: number;
+  /** The server pings a peer that has been silent for this long ... */
+  readonly keepaliveTimeMs: number;
+  /** ... and closes the connection when nothing arrives within this time. */
+  readonly keepaliveTimeoutMs: number;
+  /** How long `shutdown` waits for the peer to acknowledge the first GOAWAY. */
+  readonly shutdownNoticeMs: number;
+}
+
+export const HTTP2_DEFAULTS: Http2Limits = Object.freeze({
+  maxConcurrentStreams: 10_000,
+  streamWindowBytes: 1024 * 1024,
+  connectionWindowBytes: 4 * 1024 * 1024,
+
+  // Room for a large JWT.
+  headerListBytesMax: 64 * 1024,
+  headerBlockBytesMax: 96 * 1024,
+  continuationsMax: 8,
+  settingsEntriesMax: 32,
+
+  streamHighWaterBytes: 64 * 1024,
+  streamQueueBytesMax: 64 * 1024 * 1024,
+  connectionQueueBytesMax: 256 * 1024 * 1024,
+  outputHighWaterBytes: 256 * 1024,
+  outputPauseBytes: 1024 * 1024,
+  repliesOwedMax: 1_000,
+
+  resetBurst: 2_000,
+  resetsPerSecond: 200,
+  controlFrameBurst: 2_000,
+  controlFramesPerSecond: 500,
+
+  prefaceTimeoutMs: 10_000,
+  headerTimeoutMs: 10_000,
+  frameTimeoutMs: 30_000,
+  streamStallTimeoutMs: 60_000,
+  streamStallBytesMin: 16 * 1024,
+  writeStallTimeoutMs: 30_000,
+  lingerMs: 1_000,
+
+  keepaliveMinTimeMs: 5_000,
+  keepaliveIdleMinTimeMs: 7_200_000,
+  keepaliveTimeMs: 7_200_000,
+  keepaliveTimeoutMs: 20_000,
+  shutdownNoticeMs: 1_000,
+});
+
+/** The defaults with `overrides` applied; asserts that the protocol allows the result. */
+export function resolveLimits(overrides: Partial<Http2Limits>): Http2Limits {
+  const limits = { ...HTTP2_DEFAULTS, ...overrides };
+  assert(limits.maxConcurrentStreams >= 0 && limits.maxConcurrentStreams < 2 ** 32, 'maxConcurrentStreams: 32 bits');
+  assert(limits.streamWindowBytes > 0 && limits.streamWindowBytes <= WINDOW_BYTES_MAX, 'streamWindowBytes: 31 bits');
+  assert(
+    limits.connectionWindowBytes >= INITIAL_WINDOW_BYTES && limits.connectionWindowBytes <= WINDOW_BYTES_MAX,
+    'connectionWindowBytes: 65,535 up to 31 bits',
+  );
+  assert(limits.headerBlockBytesMax >= FRAME_BYTES_MAX, 'headerBlockBytesMax: at least one frame');
+  return limits;
+}

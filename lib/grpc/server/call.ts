@@ -1,0 +1,181 @@
+/**
+ * One gRPC call on one HTTP/2 stream, with everything that unary and streaming calls share: reading messages, the
+ * deadline, cancellation and the final status.
+ */
+import { type GrpcStatus, RosterError, GrpcStatus as Status } from '../../../core/errors.ts';
+import { AssertionError } from '../../../core/util/assert.ts';
+import type { Admission, CallContext } from '../call/service.ts';
+import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
+import { type Deadlines, Timed } from './deadlines.ts';
+import { type AssemblyMemory, MessageReader, type MessageSink, PREFIX_BYTES } from './message-reader.ts';
+import { trailers, trailersOnly } from './status.ts';
+
+/** Bytes of the messages of all calls, including prefixes. */
+export interface Traffic {
+  received: number;
+  sent: number;
+}
+
+/** What all calls of a server share. */
+export interface CallEnvironment {
+  readonly maxRequestBytes: number;
+  readonly memory: AssemblyMemory;
+  readonly deadlines: Deadlines;
+  readonly traffic: Traffic;
+  readonly onBug: (error: unknown) => void;
+}
+
+export abstract class Call extends Timed implements StreamEvents, CallContext, MessageSink {
+  protected readonly environment: CallEnvironment;
+  protected readonly stream: Http2Stream;
+  /** The status has been sent, or can no longer be sent. */
+  protected over = false;
+  cancelled = false;
+  cancelStatus: GrpcStatus = Status.CANCELLED;
+  admission: Admission | undefined = undefined;
+  #listeners: (() => void)[] | undefined;
+  #whenSent: (() => void) | undefined;
+  #reader: MessageReader | undefined;
+
+  constructor(environment: CallEnvironment, stream: Http2Stream) {
+    super();
+    this.environment = environment;
+    this.stream = stream;
+  }
+
+  // ---- CallContext
+
+  metadata(name: string): string | undefined {
+    return this.stream.headers.get(name);
+  }
+
+  get remote(): string {
+    return this.stream.remote;
+  }
+
+  get commonName(): string | undefined {
+    return this.stream.commonName;
+  }
+
+  onCancel(listener: () => void): void {
+    if (this.cancelled) listener();
+    else if (this.#listeners === undefined) this.#listeners = [listener];
+    else this.#listeners.push(listener);
+  }
+
+  whenSent(free: () => void): void {
+    if (this.stream.closed) free();
+    else this.#whenSent = free;
+  }
+
+  // ---- StreamEvents
+
+  data(bytes: Buffer, start: number, end: number): void {
+    this.stream.consumed(end - start);
+    this.environment.traffic.received += end - start;
+    if (!this.over) this.read(bytes, start, end);
+  }
+
+  /**
+   * Passes the messages in `bytes[start..end]` to the method, up to the one at which it pauses; returns the position
+   * reached. An invalid message ends the call.
+   */
+  protected read(bytes: Buffer, start: number, end: number): number {
+    try {
+      // Fast path: usually a frame contains exactly one message.
+      if (this.#reader === undefined && end - start >= PREFIX_BYTES && bytes[start] === 0) {
+        const announced = bytes.readUInt32BE(start + 1);
+        if (announced === end - start - PREFIX_BYTES && announced <= this.environment.maxRequestBytes) {
+          this.message(bytes, start + PREFIX_BYTES, end);
+          return end;
+        }
+      }
+      return this.#assembler().push(bytes, start, end);
+    } catch (error) {
+      if (error instanceof RosterError) this.fail(error.status, error.message);
+      else this.bug(error);
+      return end;
+    }
+  }
+
+  #assembler(): MessageReader {
+    const { maxRequestBytes, memory } = this.environment;
+    this.#reader ??= new MessageReader(this, maxRequestBytes, memory, this.metadata('grpc-encoding'));
+    return this.#reader;
+  }
+
+  end(): void {
+    if (this.over) return;
+    if (this.#reader?.midMessage === true) this.fail(Status.INTERNAL, 'unexpected EOF');
+    else this.halfClosed();
+  }
+
+  close(reason: CloseReason): void {
+    this.#reader?.release();
+    this.environment.deadlines.clear(this);
+    this.#whenSent?.();
+    if (this.over || reason.by === 'complete') return;
+    this.over = true;
+    // We have reset the stream, because the client has left too much unread for too long.
+    if (reason.by === 'local') this.cancelStatus = Status.INTERNAL;
+    this.#cancel();
+  }
+
+  abstract drain(): void;
+  abstract message(bytes: Uint8Array, start: number, end: number): boolean;
+  /** The client has finished sending, and its last message is complete. */
+  protected abstract halfClosed(): void;
+  /** The call has ended: the method must release its resources. */
+  protected abstract release(): void;
+
+  // ---- ends
+
+  /** The deadline has passed. */
+  expire(): void {
+    this.fail(Status.DEADLINE_EXCEEDED, 'context deadline exceeded');
+  }
+
+  /** Ends the call with a status, for a reason that the method does not know. */
+  fail(status: GrpcStatus, message: string): void {
+    if (this.over) return;
+    this.finish(status, message);
+    this.cancelStatus = status;
+    this.#cancel();
+  }
+
+  /** Sends the status. */
+  protected finish(status: GrpcStatus, message: string): void {
+    this.over = true;
+    const { stream } = this;
+    if (stream.headersSent) stream.sendTrailers(trailers(status, message));
+    else stream.sendHeaders(trailersOnly(status, message), true);
+  }
+
+  /**
+   * Handles an exception thrown by a method. The client gets only INTERNAL, `onBug` gets the error. After a failed
+   * assertion no response is sent, because the state can no longer be trusted.
+   */
+  protected bug(error: unknown): void {
+    if (!(error instanceof AssertionError)) this.fail(Status.INTERNAL, 'internal error');
+    this.environment.onBug(error);
+  }
+
+  #cancel(): void {
+    this.cancelled = true;
+    this.release();
+    const listeners = this.#listeners;
+    this.#listeners = undefined;
+    if (listeners !== undefined) for (const listener of listeners) listener();
+  }
+}
+
+/** Fills in the prefix for which `encode` has left room; returns `bytes`. */
+export function prefixed(bytes: Uint8Array): Uint8Array {
+  const length = bytes.length - PREFIX_BYTES;
+  bytes[0] = 0;
+  bytes[1] = length >>> 24;
+  bytes[2] = length >>> 16;
+  bytes[3] = length >>> 8;
+  bytes[4] = length;
+  return bytes;
+}

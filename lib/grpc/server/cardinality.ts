@@ -1,0 +1,16 @@
+/** grpc-go's errors for calls that take exactly one request message. */
+import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
+
+export function multipleRequests(): RosterError {
+  return otherError(
+    GrpcStatus.INTERNAL,
+    'cardinality violation: received multiple request messages for non-client-streaming RPC',
+  );
+}
+
+export function missingRequest(): RosterError {
+  return otherError(
+    GrpcStatus.INTERNAL,
+    'cardinality violation: received no request message from non-client-streaming RPC',
+  );
+}

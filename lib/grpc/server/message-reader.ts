@@ -1,0 +1,162 @@
+/**
+ * Assembles length-prefixed messages from DATA frames (gRPC over HTTP/2: Length-Prefixed-Message). The size of each
+ * message is limited, and so is the memory for incomplete messages of all calls together.
+ */
+import { gunzipSync } from 'node:zlib';
+import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
+
+export const PREFIX_BYTES = 5;
+const BUFFER_BYTES_MIN = 16 * 1024;
+
+/** Memory shared by the incomplete messages of all calls. */
+export class AssemblyMemory {
+  readonly #bytesMax: number;
+  #bytes = 0;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Bytes in use. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** False if fewer bytes are left. */
+  take(bytes: number): boolean {
+    if (this.#bytes + bytes > this.#bytesMax) return false;
+    this.#bytes += bytes;
+    return true;
+  }
+
+  give(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+}
+
+export interface MessageSink {
+  /** One message, decompressed: `bytes[start..end]`. Returning false pauses the reader. */
+  message(bytes: Uint8Array, start: number, end: number): boolean;
+}
+
+export class MessageReader {
+  readonly #sink: MessageSink;
+  readonly #bytesMax: number;
+  readonly #memory: AssemblyMemory;
+  /** Value of the grpc-encoding header. */
+  readonly #encoding: string | undefined;
+  readonly #prefix = Buffer.alloc(PREFIX_BYTES);
+  #prefixBytes = 0;
+  #announced = 0;
+  #body: Buffer | undefined;
+  #bodyBytes = 0;
+
+  constructor(sink: MessageSink, bytesMax: number, memory: AssemblyMemory, encoding: string | undefined) {
+    this.#sink = sink;
+    this.#bytesMax = bytesMax;
+    this.#memory = memory;
+    this.#encoding = encoding;
+  }
+
+  /** True while a message is incomplete. */
+  get midMessage(): boolean {
+    return this.#prefixBytes > 0;
+  }
+
+  /**
+   * Reads `bytes[at..end]`, or up to the message at which the sink pauses the reader; returns the position reached.
+   * Throws the RosterError that ends the call.
+   */
+  push(bytes: Buffer, at: number, end: number): number {
+    while (at < end) {
+      if (this.#prefixBytes < PREFIX_BYTES) {
+        const taken = Math.min(PREFIX_BYTES - this.#prefixBytes, end - at);
+        bytes.copy(this.#prefix, this.#prefixBytes, at, at + taken);
+        this.#prefixBytes += taken;
+        at += taken;
+        if (this.#prefixBytes < PREFIX_BYTES) return at;
+        this.#announced = this.#prefix.readUInt32BE(1);
+        this.#check();
+      }
+      const missing = this.#announced - this.#bodyBytes;
+      if (this.#bodyBytes === 0 && end - at >= missing) {
+        at += missing;
+        if (!this.#deliver(bytes, at - missing, at)) return at;
+        continue;
+      }
+      if (at === end) return at;
+      const taken = Math.min(missing, end - at);
+      this.#keep(bytes, at, at + taken);
+      at += taken;
+      if (this.#bodyBytes < this.#announced) return at;
+      const body = this.#body!;
+      this.release();
+      if (!this.#deliver(body, 0, this.#announced)) return at;
+    }
+    return at;
+  }
+
+  /** Returns the shared memory; to be called when the call has ended. */
+  release(): void {
+    if (this.#body === undefined) return;
+    this.#memory.give(this.#body.length);
+    this.#body = undefined;
+  }
+
+  #check(): void {
+    const compressed = this.#prefix[0]!;
+    if (compressed > 1) {
+      throw otherError(GrpcStatus.INTERNAL, `grpc: received unexpected payload format ${compressed}`);
+    }
+    if (compressed === 1 && (this.#encoding === undefined || this.#encoding === 'identity')) {
+      throw otherError(GrpcStatus.INTERNAL, 'grpc: compressed flag set with identity or empty encoding');
+    }
+    if (this.#announced > this.#bytesMax) throw tooLarge(this.#announced, this.#bytesMax);
+  }
+
+  #keep(bytes: Buffer, start: number, end: number): void {
+    const needed = this.#bodyBytes + end - start;
+    if (this.#body === undefined || this.#body.length < needed) {
+      // The buffer grows with the received bytes, not with the announced length: a prefix of five bytes must not
+      // reserve memory for a whole message.
+      const size = Math.min(this.#announced, Math.max(BUFFER_BYTES_MIN, 2 * needed));
+      const more = size - (this.#body?.length ?? 0);
+      if (!this.#memory.take(more)) {
+        throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too many requests are being received at once');
+      }
+      const larger = Buffer.allocUnsafeSlow(size);
+      this.#body?.copy(larger, 0, 0, this.#bodyBytes);
+      this.#body = larger;
+    }
+    bytes.copy(this.#body, this.#bodyBytes, start, end);
+    this.#bodyBytes = needed;
+  }
+
+  #deliver(bytes: Buffer, start: number, end: number): boolean {
+    this.#prefixBytes = 0;
+    this.#bodyBytes = 0;
+    if (this.#prefix[0] === 0) return this.#sink.message(bytes, start, end);
+    const inflated = this.#inflate(bytes.subarray(start, end));
+    return this.#sink.message(inflated, 0, inflated.length);
+  }
+
+  #inflate(bytes: Buffer): Buffer {
+    try {
+      return gunzipSync(bytes, { maxOutputLength: Math.max(1, this.#bytesMax) });
+    } catch (cause) {
+      if ((cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') {
+        throw otherError(
+          GrpcStatus.RESOURCE_EXHAUSTED,
+          `grpc: received message after decompression larger than max ${this.#bytesMax}`,
+        );
+      }
+      const { message } = cause as Error;
+      throw otherError(GrpcStatus.INTERNAL, `grpc: failed to decompress the message: ${message}`, { cause });
+    }
+  }
+}
+
+/** grpc-go's error for a message above the limit. */
+export function tooLarge(bytes: number, bytesMax: number): RosterError {
+  return otherError(GrpcStatus.RESOURCE_EXHAUSTED, `grpc: received message larger than max (${bytes} vs. ${bytesMax})`);
+}

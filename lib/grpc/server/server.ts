@@ -1,0 +1,145 @@
+/**
+ * The gRPC handler for HTTP/2 streams: finds the method of a call and rejects invalid requests with grpc-go's texts.
+ * call.ts handles the call itself.
+ */
+import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
+import { assert } from '../../../core/util/assert.ts';
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import type { Method } from '../call/service.ts';
+import type { RequestHeaders } from '../http2/header-list.ts';
+import type { Http2Stream } from '../http2/stream.ts';
+import type { Call, CallEnvironment, Traffic } from './call.ts';
+import { Deadlines, parseTimeout } from './deadlines.ts';
+import { AssemblyMemory } from './message-reader.ts';
+import { trailersOnly } from './status.ts';
+import { StreamCall } from './stream-call.ts';
+import { UnaryCall } from './unary-call.ts';
+
+/** Memory for the incomplete request messages of all connections together. */
+export const ASSEMBLY_BYTES_MAX = 256 * 1024 * 1024;
+
+export interface GrpcOptions {
+  /** Maximum size of a request message after decompression; larger ones are rejected with RESOURCE_EXHAUSTED. */
+  readonly maxRequestBytes: number;
+  /** See {@link ASSEMBLY_BYTES_MAX}. */
+  readonly assemblyBytesMax?: number;
+  /**
+   * A method has thrown something other than a RosterError, which is a bug. The call has been answered with INTERNAL,
+   * except after an AssertionError: then `onBug` must stop the process.
+   */
+  readonly onBug: (error: unknown) => void;
+}
+
+export interface GrpcHandler {
+  /** Serves one stream; to be used as `Http2Options.onStream`. */
+  (stream: Http2Stream): void;
+  /** Totals since the start. */
+  readonly traffic: Readonly<Traffic>;
+  /** Ends every streaming call with `error`. Needed for a shutdown, because these calls do not end by themselves. */
+  endStreams(error: RosterError): void;
+}
+
+/** True if the content-type says that the request is for gRPC and not for the HTTP handlers. */
+export function isGrpc(headers: RequestHeaders): boolean {
+  const type = headers.get('content-type');
+  if (type === undefined || !type.startsWith('application/grpc')) return false;
+  return type.length === 16 || type[16] === '+' || type[16] === ';';
+}
+
+/** The handler for streams that call one of `methods`. */
+export function grpcHandler(methods: readonly Method[], options: GrpcOptions): GrpcHandler {
+  const router = new Router(methods);
+  const streaming = new Set<StreamCall>();
+  const environment: CallEnvironment = {
+    maxRequestBytes: options.maxRequestBytes,
+    memory: new AssemblyMemory(options.assemblyBytesMax ?? ASSEMBLY_BYTES_MAX),
+    deadlines: new Deadlines(),
+    traffic: { received: 0, sent: 0 },
+    onBug: options.onBug,
+  };
+  const serve = (stream: Http2Stream): void => {
+    const { headers } = stream;
+    const timeout = headers.get('grpc-timeout');
+    const afterMs = timeout === undefined ? undefined : parseTimeout(timeout);
+    const rejection = rejectInvalid(headers, afterMs);
+    if (rejection !== undefined) {
+      stream.sendHeaders(rejection, true);
+      return;
+    }
+    const method = router.find(headers.path);
+    if (method === undefined) {
+      stream.sendHeaders(trailersOnly(GrpcStatus.UNIMPLEMENTED, router.explain(headers.path)), true);
+      return;
+    }
+    const call: Call =
+      method.kind === 'unary'
+        ? new UnaryCall(environment, stream, method)
+        : new StreamCall(environment, stream, method, streaming);
+    stream.events = call;
+    if (typeof afterMs === 'number') environment.deadlines.set(call, afterMs);
+    if (call instanceof StreamCall) call.start();
+  };
+  const endStreams = (error: RosterError): void => {
+    for (const call of [...streaming]) call.fail(error.status, error.message);
+  };
+  return Object.assign(serve, { endStreams, traffic: environment.traffic });
+}
+
+/** The response that rejects an invalid request, or undefined. `afterMs` is its parsed timeout. */
+function rejectInvalid(headers: RequestHeaders, afterMs: number | string | undefined): Uint8Array | undefined {
+  const type = headers.get('content-type');
+  // As in grpc-go, an unknown format after the plus sign means protobuf.
+  if (type !== 'application/grpc' && !isGrpc(headers)) {
+    const message = `invalid gRPC request content-type ${JSON.stringify(type ?? '')}`;
+    return trailersOnly(GrpcStatus.INVALID_ARGUMENT, message, 415);
+  }
+  if (typeof afterMs === 'string') {
+    return trailersOnly(GrpcStatus.INTERNAL, `malformed grpc-timeout: ${afterMs}`, 400);
+  }
+  if (headers.method !== 'POST') {
+    const method = JSON.stringify(headers.method);
+    return trailersOnly(
+      GrpcStatus.INTERNAL,
+      `Received a HEADERS frame with :method ${method} which should be POST`,
+      405,
+    );
+  }
+  if (afterMs !== undefined && afterMs <= 0) {
+    return trailersOnly(GrpcStatus.DEADLINE_EXCEEDED, 'context deadline exceeded');
+  }
+  const encoding = headers.get('grpc-encoding');
+  if (encoding !== undefined && encoding !== '' && encoding !== 'identity' && encoding !== 'gzip') {
+    const message = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encoding)}`;
+    return trailersOnly(GrpcStatus.UNIMPLEMENTED, message, 200, [['grpc-accept-encoding', 'identity,gzip']]);
+  }
+  return undefined;
+}
+
+/** Methods by path. */
+class Router {
+  readonly #methods = new Map<string, Method>();
+  readonly #services = new Set<string>();
+
+  constructor(methods: readonly Method[]) {
+    for (const method of methods) {
+      assert(/^\/[^/]+\/[^/]+$/.test(method.path), `method path ${method.path}: not /package.Service/Method`);
+      assert(!this.#methods.has(method.path), `method path ${method.path}: registered twice`);
+      this.#methods.set(method.path, method);
+      this.#services.add(method.path.slice(1, method.path.lastIndexOf('/')));
+    }
+  }
+
+  find(path: string): Method | undefined {
+    return this.#methods.get(path);
+  }
+
+  /** grpc-go's text for a path that has no method. */
+  explain(path: string): string {
+    const text = byteStringToUtf8(path);
+    const slash = text.lastIndexOf('/');
+    if (!text.startsWith('/') || slash === 0) return `malformed method name: ${JSON.stringify(text)}`;
+    const service = text.slice(1, slash);
+    if (!this.#services.has(service)) return `unknown service ${service}`;
+    return `unknown method ${text.slice(slash + 1)} for service ${service}`;
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * A call with a stream of messages in either direction. Applies backpressure: no further request is read while the
+ * client does not read the responses, or while the method is busy. See call.ts for the rest.
+ */
+import type { RosterError } from '../../../core/errors.ts';
+import { GrpcStatus } from '../../../core/errors.ts';
+import { allocateBytes } from '../../../core/util/bytes.ts';
+import { encodeLent } from '../../../core/wire/binary.ts';
+import { Copies } from '../call/copies.ts';
+import { RequestGate } from '../call/request-gate.ts';
+import type { Responder, StreamHandler, StreamMethod } from '../call/service.ts';
+import type { CloseReason, Http2Stream } from '../http2/stream.ts';
+import { Call, type CallEnvironment, prefixed } from './call.ts';
+import { missingRequest, multipleRequests } from './cardinality.ts';
+import { stencilOf } from './copies.ts';
+import { decodeRequest } from './decode.ts';
+import { HeldBytes } from './held-bytes.ts';
+import { PREFIX_BYTES } from './message-reader.ts';
+import { RESPONSE_HEADERS } from './status.ts';
+
+/** Requests of one stream that are handled per turn of the event loop. */
+export const REQUESTS_PER_TURN_MAX = 500;
+
+/** The method's view of the responses. */
+class CallResponder implements Responder<object> {
+  readonly #call: StreamCall;
+  readonly takesCopies = true;
+  onDrain: (() => void) | undefined;
+
+  constructor(call: StreamCall) {
+    this.#call = call;
+  }
+
+  send(response: object): boolean {
+    return this.#call.send(response);
+  }
+
+  end(error?: RosterError): void {
+    this.#call.endWith(error);
+  }
+}
+
+export class StreamCall extends Call {
+  readonly onlyEncodes = true;
+  readonly #method: StreamMethod;
+  readonly #open: Set<StreamCall>;
+  readonly #responder: CallResponder;
+  readonly requests = new RequestGate();
+  readonly #unreadResponses = this.requests.hold();
+  readonly #turnOver = this.requests.hold();
+  readonly #held = new HeldBytes();
+  #handler: StreamHandler<object> | undefined;
+  #messages = 0;
+  #messagesOfTurn = 0;
+  #reading = false;
+  /** The client has finished sending, but requests before that are still held. */
+  #endHeld = false;
+
+  /** `open` is the set of calls in progress. */
+  constructor(environment: CallEnvironment, stream: Http2Stream, method: StreamMethod, open: Set<StreamCall>) {
+    super(environment, stream);
+    this.#method = method;
+    this.#open = open;
+    this.#responder = new CallResponder(this);
+    this.requests.onOpen = () => this.#readHeld();
+  }
+
+  /** Passes the call to the method. Separate from the constructor, because the method may respond immediately. */
+  start(): void {
+    this.#open.add(this);
+    try {
+      const handler = this.#method.open(this, this.#responder);
+      if (this.cancelled) handler.cancel();
+      else if (!this.over) this.#handler = handler;
+    } catch (error) {
+      this.bug(error);
+    }
+  }
+
+  override data(bytes: Buffer, start: number, end: number): void {
+    this.environment.traffic.received += end - start;
+    if (this.over) {
+      this.stream.consumed(end - start);
+      return;
+    }
+    this.#messagesOfTurn = 0;
+    const at = this.#held.empty && this.requests.open ? this.#readMessages(bytes, start, end) : start;
+    if (at < end && !this.over) this.#held.add(bytes, at, end);
+  }
+
+  override end(): void {
+    if (this.#held.empty) super.end();
+    else this.#endHeld = true;
+  }
+
+  #readHeld(): void {
+    // Called while a request is being handled: the loop that has delivered it continues.
+    if (this.#reading) return;
+    while (!this.over && this.requests.open && !this.#held.empty) {
+      this.#held.read((bytes, start, end) => this.#readMessages(bytes, start, end));
+    }
+    if (this.over) this.#held.clear();
+    else if (this.#endHeld && this.#held.empty) {
+      this.#endHeld = false;
+      super.end();
+    }
+  }
+
+  /** Returns flow control credit only for requests that have been handled. */
+  #readMessages(bytes: Buffer, start: number, end: number): number {
+    this.#reading = true;
+    const at = this.read(bytes, start, end);
+    this.#reading = false;
+    this.stream.consumed(at - start);
+    return at;
+  }
+
+  message(bytes: Uint8Array, start: number, end: number): boolean {
+    if (++this.#messages > 1 && this.#method.streaming === 'responses') throw multipleRequests();
+    this.#handler?.message(decodeRequest(this.#method.request, bytes, start, end));
+    if (++this.#messagesOfTurn === REQUESTS_PER_TURN_MAX) this.#endTurn();
+    return !this.over && this.requests.open;
+  }
+
+  /** Continues in the next turn, so that a burst from one client does not block the event loop. */
+  #endTurn(): void {
+    this.#turnOver.set(true);
+    setImmediate(() => {
+      this.#messagesOfTurn = 0;
+      this.#turnOver.set(false);
+    });
+  }
+
+  protected override halfClosed(): void {
+    if (this.#messages === 0 && this.#method.streaming === 'responses') {
+      const { status, message } = missingRequest();
+      this.fail(status, message);
+      return;
+    }
+    try {
+      this.#handler?.halfClose();
+    } catch (error) {
+      this.bug(error);
+    }
+  }
+
+  override close(reason: CloseReason): void {
+    this.#open.delete(this);
+    this.#held.clear();
+    super.close(reason);
+  }
+
+  drain(): void {
+    if (this.over) return;
+    this.#responder.onDrain?.();
+    // The method may have filled the queue again.
+    this.#unreadResponses.set(this.stream.full);
+  }
+
+  protected override release(): void {
+    const handler = this.#handler;
+    this.#handler = undefined;
+    handler?.cancel();
+  }
+
+  // ---- for the responder
+
+  send(response: object): boolean {
+    if (this.over) return true;
+    if (!this.stream.headersSent) this.stream.sendHeaders(RESPONSE_HEADERS);
+    if (response instanceof Copies) return this.#sendCopies(response);
+    const bytes = prefixed(encodeLent(this.#method.response, response, PREFIX_BYTES));
+    this.environment.traffic.sent += bytes.length;
+    return this.#sent(this.stream.sendLent(bytes));
+  }
+
+  /** Stops reading requests when there is no `room` for more responses. */
+  #sent(room: boolean): boolean {
+    if (!room) this.#unreadResponses.set(true);
+    return room;
+  }
+
+  #sendCopies(copies: Copies): boolean {
+    const stencil = stencilOf(this.#method.response, copies);
+    const bytes = stencil.bytesFor(copies.values);
+    this.environment.traffic.sent += bytes;
+    const room = this.stream.room(bytes);
+    const into = room ?? allocateBytes(bytes);
+    stencil.write(copies.values, into);
+    return room !== undefined || this.#sent(this.stream.sendData(into));
+  }
+
+  endWith(error: RosterError | undefined): void {
+    if (this.over) return;
+    if (error === undefined) this.finish(GrpcStatus.OK, '');
+    else this.finish(error.status, error.message);
+  }
+}

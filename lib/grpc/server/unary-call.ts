@@ -1,0 +1,116 @@
+/** A call with one request and one response. See call.ts for the rest. */
+import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { assert } from '../../../core/util/assert.ts';
+import { encode } from '../../../core/wire/binary.ts';
+import { isPieced, type PiecedReply } from '../call/pieced-reply.ts';
+import type { UnaryMethod } from '../call/service.ts';
+import type { Http2Stream } from '../http2/stream.ts';
+import { Call, type CallEnvironment, prefixed } from './call.ts';
+import { missingRequest, multipleRequests } from './cardinality.ts';
+import { decodeRequest } from './decode.ts';
+import { PREFIX_BYTES } from './message-reader.ts';
+import { OK_TRAILERS, RESPONSE_HEADERS } from './status.ts';
+
+/** grpc-go's limit on the size of a message it sends. */
+const MESSAGE_BYTES_MAX = 2 ** 31 - 1;
+
+export class UnaryCall extends Call {
+  readonly #method: UnaryMethod;
+  /** The request, once it has arrived. */
+  #bytes: Uint8Array | undefined;
+  #start = 0;
+  #end = 0;
+  #done = false;
+  #pieces: PiecedReply | undefined;
+  readonly onlyEncodes = true;
+  readonly takesPieces = true;
+
+  constructor(environment: CallEnvironment, stream: Http2Stream, method: UnaryMethod) {
+    super(environment, stream);
+    this.#method = method;
+  }
+
+  message(bytes: Uint8Array, start: number, end: number): boolean {
+    if (this.#bytes !== undefined) {
+      throw multipleRequests();
+    }
+    this.#bytes = bytes;
+    this.#start = start;
+    this.#end = end;
+    return true;
+  }
+
+  protected override halfClosed(): void {
+    const bytes = this.#bytes;
+    if (bytes === undefined) {
+      const { status, message } = missingRequest();
+      this.fail(status, message);
+      return;
+    }
+    try {
+      const request = decodeRequest(this.#method.request, bytes, this.#start, this.#end);
+      this.#method.handle(this, request, (result) => this.#answer(result));
+    } catch (error) {
+      if (error instanceof RosterError) this.fail(error.status, error.message);
+      else this.bug(error);
+    }
+  }
+
+  drain(): void {
+    if (!this.over) this.#pieces?.drained();
+  }
+
+  protected override release(): void {
+    this.#pieces?.cancel();
+  }
+
+  #answer(result: object): void {
+    assert(!this.#done, `${this.#method.path}: answered twice`);
+    this.#done = true;
+    if (this.over) {
+      if (isPieced(result)) result.cancel();
+      return;
+    }
+    if (result instanceof RosterError) {
+      this.finish(result.status, result.message);
+      return;
+    }
+    if (isPieced(result)) {
+      this.#sendPieces(result);
+      return;
+    }
+    this.over = true;
+    const bytes = prefixed(encode(this.#method.response, result, PREFIX_BYTES));
+    this.environment.traffic.sent += bytes.length;
+    this.stream.respond(RESPONSE_HEADERS, bytes, OK_TRAILERS);
+  }
+
+  #sendPieces(reply: PiecedReply): void {
+    if (reply.bytes > MESSAGE_BYTES_MAX) {
+      reply.cancel();
+      this.finish(
+        GrpcStatus.RESOURCE_EXHAUSTED,
+        `trying to send message larger than max (${reply.bytes} vs. ${MESSAGE_BYTES_MAX})`,
+      );
+      return;
+    }
+    this.#pieces = reply;
+    const { stream } = this;
+    const prefix = new Uint8Array(PREFIX_BYTES);
+    new DataView(prefix.buffer).setUint32(1, reply.bytes);
+    stream.sendHeaders(RESPONSE_HEADERS);
+    stream.sendData(prefix);
+    reply.begin({
+      write: (piece) => {
+        this.environment.traffic.sent += piece.length;
+        return this.over || stream.sendLent(piece);
+      },
+      end: () => {
+        if (!this.over) this.finish(GrpcStatus.OK, '');
+      },
+      fail: (error) => {
+        if (!this.over) this.finish(error.status, error.message);
+      },
+    });
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Certificate and password files of clients that run for months. The files are read again for each connection or login,
+ * so renewing them needs no restart.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { decodeText } from '../../core/util/decode-text.ts';
+import { messageOf } from './log.ts';
+import { checkPem, type Pem } from './pem.ts';
+
+const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
+type PemField = (typeof PEM_FIELDS)[number];
+
+export type TlsPaths = { readonly [Field in PemField]?: string | undefined };
+
+export interface ReloadOptions {
+  /**
+   * Called once per problem when the files have become unusable, for example halfway through a renewal. The previous
+   * contents stay in use. Default: a process warning.
+   */
+  onProblem?: ((message: string) => void) | undefined;
+}
+
+export interface TlsFileOptions extends ReloadOptions {
+  /** What errors call each file, such as the flag that names it. */
+  labels?: Readonly<Record<PemField, string>>;
+  /** Throws if renewed files must not be used. */
+  check?: (pem: Pem) => void;
+}
+
+const LABELS = { ca: 'the CA certificate', cert: 'the client certificate', key: 'the private key' };
+
+/** Reads the files now and for each new connection. Empty paths are skipped. Throws if a file is unreadable now. */
+export function readTlsFiles(paths: TlsPaths, { labels = LABELS, check, onProblem }: TlsFileOptions = {}): Pem {
+  const files = PEM_FIELDS.flatMap((field) => {
+    const path = paths[field];
+    return path ? [{ field, read: fileReader(path, labels[field]) }] : [];
+  });
+  if (files.length === 0) return {};
+  const read = (): Pem => Object.fromEntries(files.map((file) => [file.field, file.read()]));
+  const first = read();
+  const readRenewed = (previous: Pem): Pem => {
+    const pem = read();
+    if (isDeepStrictEqual(pem, previous)) return previous;
+    checkPem(pem);
+    check?.(pem);
+    return pem;
+  };
+  return { ...first, reload: withFallback(first, readRenewed, 'TLS files', onProblem) };
+}
+
+/** Returns a function that reads the password, without its final line break. Throws if the file is unusable now. */
+export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}): () => string {
+  const readBytes = fileReader(path, 'the password file');
+  const read = (): string => {
+    const bytes = readBytes();
+    try {
+      const password = decodeText(bytes).replace(/[\r\n]+$/, '');
+      if (password === '') throw new Error('it is empty');
+      if (password.includes('\n')) throw new Error('it has more than one line');
+      return password;
+    } catch (error) {
+      throw unusable(`cannot use the password file ${path}`, error);
+    }
+  };
+  return withFallback(read(), read, 'password', onProblem);
+}
+
+/** A pipe, as in `--key <(command)`, can be read only once. */
+function fileReader(path: string, label: string): () => Buffer {
+  // The error of a failed read would quote the key.
+  if (typeof path !== 'string' || path.includes('-----BEGIN')) {
+    throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected the path of a file for ${label}`);
+  }
+  let piped: Buffer | undefined;
+  return () => {
+    try {
+      if (piped === undefined && !statSync(path).isFile()) piped = readFileSync(path);
+      return piped ?? readFileSync(path);
+    } catch (error) {
+      throw unusable(`cannot read ${label}`, error);
+    }
+  };
+}
+
+function withFallback<T>(
+  first: T,
+  read: (previous: T) => T,
+  what: string,
+  onProblem: ReloadOptions['onProblem'] = (message) => process.emitWarning(message, 'RosterWarning'),
+): () => T {
+  let current = first;
+  let reported = '';
+  return () => {
+    try {
+      current = read(current);
+      reported = '';
+    } catch (error) {
+      const reason = messageOf(error);
+      if (reason !== reported) onProblem(`still using the previous ${what}: ${reason}`);
+      reported = reason;
+    }
+    return current;
+  };
+}
+
+const unusable = (text: string, cause: unknown): Error =>
+  otherError(GrpcStatus.FAILED_PRECONDITION, `${text}: ${messageOf(cause)}`, { cause });

@@ -1,0 +1,203 @@
+/**
+ * A copy of all registered services of all hosts: listed once, and then kept current by a watch. While the store is
+ * unavailable, the copy stays as it was.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { EtcdClient } from '../../client/api.ts';
+import { type Instance, readInstance } from '../../client/discovery/instance.ts';
+import type { KeyCalls } from '../../client/key-calls.ts';
+import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import { dnsLabel } from '../write/layouts.ts';
+import { addressHex } from '../dns/address-hex.ts';
+
+/** A service with the revisions of the store that created and last changed its key. */
+export interface Listed extends Instance {
+  readonly created: number;
+  readonly modified: number;
+}
+
+/** Called after a change of one service. `before` or `after` is undefined if the service came or left. */
+export type CatalogListener = (before: Listed | undefined, after: Listed | undefined, revision: number) => void;
+
+export type CatalogStore = Pick<EtcdClient, 'getPrefix' | 'watch'> & Partial<Pick<KeyCalls, 'requestProgress'>>;
+
+/** Longest wait in {@link Catalog.listed} before it looks again, in milliseconds. */
+const LISTED_CHECK_MS = 60_000;
+
+export class Catalog {
+  readonly #client: CatalogStore;
+  /** The prefix of the keys. */
+  readonly root: string;
+  readonly #log: Logger;
+  readonly #stop = new AbortController();
+  readonly #byKey = new Map<string, Listed>();
+  /** By the name as a {@link dnsLabel}. */
+  readonly #byLabel = new Map<string, Set<Listed>>();
+  /** By address as {@link addressHex}. */
+  readonly #byAddress = new Map<string, Set<Listed>>();
+  readonly #skipped = new SkippedKeys((key, count) => this.#log.warn({ key, count }, 'invalid service record skipped'));
+  #running: Promise<void> | undefined;
+  #revision = 0;
+  #firstRevision = 0;
+  readonly #listeners: CatalogListener[] = [];
+  readonly #waiting = new Set<() => void>();
+
+  /** `root` belongs to a layout that {@link readInstance} can read. */
+  constructor(client: CatalogStore, root: string, log: Logger) {
+    this.#client = client;
+    this.root = root;
+    this.#log = log;
+  }
+
+  /** The revision of the store that the copy shows; 0 before the first list. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** The revision of the first list; 0 before it. */
+  get firstRevision(): number {
+    return this.#firstRevision;
+  }
+
+  /** Calls `listener` for each change after the first list. */
+  onChange(listener: CatalogListener): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Starts to follow the store. Further calls have no effect. */
+  start(): void {
+    this.#running ??= this.#run();
+  }
+
+  /** Resolves when {@link revision} is above the given one, after `timeoutMs`, or when `signal` fires. */
+  async after(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    if (this.#revision > revision) return;
+    const limit = new AbortController();
+    const end = (): void => {
+      if (this.#revision > revision || this.#stop.signal.aborted) limit.abort();
+    };
+    this.#waiting.add(end);
+    const forget = onAbort(signal, () => limit.abort());
+    await sleep(timeoutMs, limit.signal);
+    this.#waiting.delete(end);
+    forget();
+  }
+
+  /** Resolves after the first list, or when the copy is closed. */
+  async listed(): Promise<void> {
+    while (this.#revision === 0 && !this.#stop.signal.aborted) await this.after(0, LISTED_CHECK_MS, this.#stop.signal);
+  }
+
+  /** Like {@link after}, for a revision that a client knows from another agent: it may have changed no service. */
+  async reach(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    if (this.#revision >= revision) return;
+    this.#client.requestProgress?.();
+    await this.after(revision - 1, timeoutMs, signal);
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    for (const end of this.#waiting) end();
+    await this.#running;
+  }
+
+  all(): Iterable<Listed> {
+    return this.#byKey.values();
+  }
+
+  /** Returns the services with this name, which is compared as DNS does. */
+  named(name: string): Iterable<Listed> {
+    return this.#byLabel.get(dnsLabel(name)) ?? [];
+  }
+
+  /** Returns the services at this address, which is given as {@link addressHex}. */
+  at(hex: string): Iterable<Listed> {
+    return this.#byAddress.get(hex) ?? [];
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stop;
+    const backoff = new Backoff();
+    let trouble = '';
+    while (!signal.aborted) {
+      try {
+        const { kvs, revision } = await this.#client.getPrefix(this.root, { signal });
+        this.#replace(kvs, revision);
+        backoff.reset();
+        trouble = '';
+        const watch = this.#client.watch(this.root, { prefix: true, start_revision: revision + 1, signal });
+        for await (const item of watch) {
+          if (item.kind === 'progress' && item.revision > this.#revision) this.#advance(item.revision);
+          if (item.kind !== 'events') continue;
+          for (const { type, kv } of item.events) this.#apply(kv, type === EventType.values.DELETE, item.revision);
+          this.#advance(item.revision);
+        }
+        // The store has compacted the revisions that the watch needs: list again.
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!(error instanceof RosterError)) throw error;
+        const reason = messageOf(error);
+        if (reason !== trouble) this.#log.warn({ reason }, 'cannot read the registered services; retrying');
+        trouble = reason;
+      }
+      await sleep(backoff.next(), signal);
+    }
+  }
+
+  #replace(kvs: readonly KeyValue[], revision: number): void {
+    const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
+    for (const key of this.#byKey.keys()) if (!listed.has(key)) this.#set(key, undefined, revision);
+    this.#skipped.retain(listed);
+    for (const kv of kvs) this.#apply(kv, false, revision);
+    if (this.#firstRevision === 0) this.#firstRevision = revision;
+    this.#advance(revision);
+  }
+
+  #advance(revision: number): void {
+    this.#revision = revision;
+    this.#skipped.flush();
+    for (const end of this.#waiting) end();
+  }
+
+  #apply(kv: KeyValue, deleted: boolean, revision: number): void {
+    const key = byteStringToUtf8(kv.key);
+    const read = deleted ? undefined : readInstance(this.root, key, Buffer.from(kv.value).toString('utf8'));
+    this.#skipped.set(key, !deleted && read === undefined);
+    const revisions = { created: kv.create_revision, modified: kv.mod_revision };
+    this.#set(key, read === undefined ? undefined : { ...read, ...revisions }, revision);
+  }
+
+  #set(key: string, instance: Listed | undefined, revision: number): void {
+    const before = this.#byKey.get(key);
+    if (before !== undefined) {
+      take(this.#byLabel, dnsLabel(before.name), before);
+      take(this.#byAddress, addressHex(before.ip), before);
+      this.#byKey.delete(key);
+    }
+    if (instance !== undefined) {
+      this.#byKey.set(key, instance);
+      put(this.#byLabel, dnsLabel(instance.name), instance);
+      put(this.#byAddress, addressHex(instance.ip), instance);
+    }
+    // Most services are unchanged when the list is read again.
+    if (this.#firstRevision === 0 || isDeepStrictEqual(before, instance)) return;
+    for (const listener of this.#listeners) listener(before, instance, revision);
+  }
+}
+
+function put(index: Map<string, Set<Listed>>, key: string, instance: Listed): void {
+  const found = index.get(key);
+  if (found === undefined) index.set(key, new Set([instance]));
+  else found.add(instance);
+}
+
+function take(index: Map<string, Set<Listed>>, key: string, instance: Listed): void {
+  const found = index.get(key);
+  found?.delete(instance);
+  if (found?.size === 0) index.delete(key);
+}

@@ -1,0 +1,158 @@
+/**
+ * Configurations over plain HTTP, for programs without a client library: `/config/APP-PROFILE.json`, and the routes of
+ * Spring Cloud Config's server. Every request passes the checks of the RPCs before it shares a result with others.
+ */
+import { type Context, Hono } from 'hono';
+import { RosterError, rosterError } from '../../../core/errors.ts';
+import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { Method } from '../../../lib/grpc/call/service.ts';
+import { heldBody } from '../http/held-body.ts';
+import { Callers } from '../kv/callers.ts';
+import { badRequest, errorResponse, HttpError } from '../kv/errors.ts';
+import { credentialsOf, type KvCall } from '../kv/kv-call.ts';
+import type { RpcContext } from '../rpc/context.ts';
+import { parseAddress } from './address.ts';
+import { ENVIRONMENT } from './answer.ts';
+import { authorize } from './permission.ts';
+import type { Queues, Rendering } from './rendering.ts';
+import { Snapshots } from './snapshots.ts';
+import { prefixesOf } from './sources.ts';
+import { WorkQueue } from './work-queue.ts';
+
+export interface ConfigAppOptions {
+  readonly context: RpcContext;
+  /** All RPCs, guards included. */
+  readonly methods: readonly Method[];
+}
+
+const WAIT_SECONDS_MAX = 300;
+/** Larger bodies are streamed from the shared buffer, and hold it until the client has read them. */
+const DIRECT_BODY_BYTES_MAX = 64 * 1024;
+
+interface Route {
+  readonly context: RpcContext;
+  readonly own: OwnRpcs;
+  readonly queues: Queues;
+  readonly snapshots: Snapshots;
+}
+
+export function configApp({ context, methods }: ConfigAppOptions): Hono {
+  const own = new OwnRpcs(methods);
+  const callers = new Callers(own, () => context.machine.auth.enabled);
+  const queues = { small: new WorkQueue(context), large: new WorkQueue(context) };
+  const route = { context, own, queues, snapshots: new Snapshots(context, queues) };
+  const app = new Hono();
+  app.all('/config/*', async (c) => {
+    try {
+      const request = requestOf(c);
+      const token = c.req.header('x-config-token');
+      const credentials = token === undefined ? credentialsOf(c) : ({ kind: 'token', token } as const);
+      return await callers.run(c, (call) => serve(route, call, request), credentials);
+    } catch (error) {
+      if (error instanceof RosterError) return errorResponse(error, context.machine.store.compactRevision);
+      throw error;
+    }
+  });
+  return app;
+}
+
+type ConfigRequest = ReturnType<typeof requestOf>;
+
+function requestOf(c: Context) {
+  if (c.req.method !== 'GET' && c.req.method !== 'HEAD') {
+    throw new HttpError(`method ${c.req.method} is not supported`, {
+      status: 405,
+      code: 'BadMethod',
+      hint: 'Change the keys below /config/: rosterctl put, or PUT /kv//config/APP/NAME.',
+      headers: { Allow: 'GET, HEAD' },
+    });
+  }
+  const address = parseAddress(new URL(c.req.url).pathname, c.req.query('useDefaultLabel') !== undefined);
+  const wait = c.req.query('wait');
+  if (wait !== undefined && !(/^[0-9]{1,3}$/.test(wait) && Number(wait) <= WAIT_SECONDS_MAX)) {
+    const hint = `Give seconds, at most ${WAIT_SECONDS_MAX}, and the header If-None-Match.`;
+    throw badRequest('BadParameter', `the parameter wait has the invalid value "${wait}"`, hint);
+  }
+  return {
+    address,
+    prefixes: prefixesOf(address),
+    untilMs: performance.now() + Number(wait ?? 0) * 1000,
+    isHead: c.req.method === 'HEAD',
+    signal: c.req.raw.signal,
+    noneMatch: c.req.header('if-none-match') ?? '',
+    options: {
+      acceptsEnvironment: address.form.kind === 'environment' && (c.req.header('accept') ?? '').includes(ENVIRONMENT),
+      resolvesPlaceholders: c.req.query('resolvePlaceholders') !== 'false',
+    },
+  };
+}
+
+async function serve(route: Route, call: KvCall, request: ConfigRequest): Promise<Response> {
+  const { address, options, prefixes, noneMatch, untilMs, signal } = request;
+  await authorize(route.own, call, prefixes, false);
+  const query = { user: call.admission?.user, address, options };
+  const isOver = () => signal.aborted || route.context.stopping?.aborted === true;
+  for (;;) {
+    if (signal.aborted) throw rosterError('Canceled');
+    const response = await route.snapshots.join(query, async (snapshot) => {
+      const known = snapshot.etag;
+      const result =
+        known !== undefined && isKnown(known, noneMatch)
+          ? { etag: known }
+          : await sendIfModified(route, call, request, snapshot.render());
+      if (!('etag' in result)) return result;
+      const watch = snapshot.watch!;
+      const leftMs = untilMs - performance.now();
+      if (leftMs > 0 && !isOver()) {
+        // A partitioned member sees no changes, so silence does not prove that there were none.
+        if (!(await watch.wait(leftMs, signal)) && !isOver()) await authorize(route.own, call, prefixes, false);
+        if (!isOver() && !snapshot.isCurrent) return undefined;
+      }
+      return new Response(null, { status: 304, headers: headersOf(result.etag, watch.revision) });
+    });
+    if (response !== undefined) return response;
+  }
+}
+
+/** A function of its own, so that a request that goes on to wait keeps no reference to the body. */
+async function sendIfModified(
+  { own, queues }: Route,
+  call: KvCall,
+  { prefixes, noneMatch, isHead, signal }: ConfigRequest,
+  rendering: Rendering,
+): Promise<Response | { etag: string }> {
+  const release = rendering.hold(signal);
+  let isStreamed = false;
+  try {
+    // Errors can name keys, so they also wait for the check below.
+    await Promise.allSettled([rendering.answer]);
+    // The caller may have lost its permission while it waited. The queue also spreads the responses over time.
+    await queues.small.call(() => authorize(own, call, prefixes, true), call);
+    const { type, etag, body, revision } = await rendering.answer;
+    if (signal.aborted) throw rosterError('Canceled');
+    if (isKnown(etag, noneMatch)) return { etag };
+    const headers = { ...headersOf(etag, revision), 'Content-Type': type, 'Content-Length': `${body.length}` };
+    if (isHead) return new Response(null, { headers });
+    isStreamed = body.length > DIRECT_BODY_BYTES_MAX;
+    return new Response(isStreamed ? heldBody(body, release) : (body as Uint8Array<ArrayBuffer>), { headers });
+  } finally {
+    if (!isStreamed) release();
+  }
+}
+
+/** Proxies that compress responses make ETags weak. */
+function isKnown(etag: string, noneMatch: string): boolean {
+  const plain = (tag: string) => tag.trim().replace(/^W\//, '');
+  return noneMatch.split(',').some((tag) => plain(tag) === plain(etag));
+}
+
+function headersOf(etag: string, revision: number): Record<string, string> {
+  return {
+    ETag: etag,
+    'X-Roster-Revision': `${revision}`,
+    'Cache-Control': 'no-cache',
+    // Keeps browsers from showing a value as a page of this server.
+    'X-Content-Type-Options': 'nosniff',
+    Vary: 'Accept',
+  };
+}

@@ -1,0 +1,92 @@
+/** Writes a configuration as JSON, YAML or Java properties, in pieces that each take little time. */
+import { escapeYaml, yamlKey } from '../../../lib/formats/yaml-text.ts';
+import { type Child, childrenOf, type Properties, type Tree } from './properties.ts';
+
+export type Pieces = Generator<string, void, void>;
+
+const PIECE_CHARS = 64 * 1024;
+/** YAML limits a key to 1,024 characters, unless it follows a question mark. */
+const YAML_KEY_CHARS_MAX = 1000;
+
+export function writeJson(tree: Tree): Pieces {
+  const { isList, children } = childrenOf(tree);
+  return writeJsonChildren(isList, children);
+}
+
+function* writeJsonChildren(isList: boolean, children: readonly Child[]): Pieces {
+  yield isList ? '[' : '{';
+  for (const [index, [name, child]] of children.entries()) {
+    const start = `${index > 0 ? ',' : ''}${isList ? '' : `${JSON.stringify(name)}:`}`;
+    if (typeof child === 'string') yield* quote(start, child, escapeJson);
+    else {
+      yield start;
+      yield* writeJson(child);
+    }
+  }
+  yield isList ? ']' : '}';
+}
+
+/** The caller has already written the indentation of the first line. */
+export function* writeYaml(tree: Tree, indent = ''): Pieces {
+  const { isList, children } = childrenOf(tree);
+  if (children.length === 0) yield '{}\n';
+  for (const [index, [name, child]] of children.entries()) {
+    const start = `${index > 0 ? indent : ''}${isList ? '-' : formatYamlKey(name, indent)}`;
+    if (typeof child === 'string') yield* quote(`${start} `, child, escapeYaml, '\n');
+    else {
+      yield isList ? `${start} ` : `${start}\n${indent}  `;
+      yield* writeYaml(child, `${indent}  `);
+    }
+  }
+}
+
+function formatYamlKey(name: string, indent: string): string {
+  const key = yamlKey(name);
+  return key.length > YAML_KEY_CHARS_MAX ? `? ${key}\n${indent}:` : `${key}:`;
+}
+
+export function* writeProperties(properties: Properties): Pieces {
+  for (const [name, value] of properties) {
+    yield* escapeInPieces(name, (text) => escapeProperty(text, /[\\:=\s#!]/g));
+    // A leading space would be part of the separator.
+    yield /^[ \t]/.test(value) ? ': \\' : ': ';
+    yield* escapeInPieces(value, (text) => escapeProperty(text, /[\\\n\r\f]/g));
+    yield '\n';
+  }
+}
+
+/** The JSON list of Spring's `propertySources`, from the properties of each prefix. */
+export function* writePropertySources(sources: ReadonlyMap<string, Properties>): Pieces {
+  let separator = '';
+  yield '[';
+  for (const [name, properties] of sources) {
+    yield `${separator}{"name":${JSON.stringify(name)},"source":`;
+    yield* writeJsonChildren(false, [...properties]);
+    yield '}';
+    separator = ',';
+  }
+  yield ']';
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t', '\f': '\\f' };
+const escapeProperty = (text: string, characters: RegExp): string =>
+  text.replace(characters, (character) => ESCAPES[character] ?? `\\${character}`);
+
+const escapeJson = (text: string): string => JSON.stringify(text).slice(1, -1);
+
+function* quote(before: string, text: string, escapePiece: (text: string) => string, after = ''): Pieces {
+  if (text.length <= PIECE_CHARS) return yield `${before}"${escapePiece(text)}"${after}`;
+  yield `${before}"`;
+  yield* escapeInPieces(text, escapePiece);
+  yield `"${after}`;
+}
+
+function* escapeInPieces(text: string, escapePiece: (text: string) => string): Pieces {
+  for (let start = 0; start < text.length; ) {
+    let end = start + PIECE_CHARS;
+    // Keeps a surrogate pair together.
+    if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end++;
+    yield escapePiece(text.slice(start, end));
+    start = end;
+  }
+}

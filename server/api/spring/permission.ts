@@ -1,0 +1,35 @@
+/** Checks that a caller may read all prefixes of a configuration. */
+import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import { HttpError } from '../kv/errors.ts';
+import type { KvCall } from '../kv/kv-call.ts';
+import { rangeOf } from './sources.ts';
+
+/**
+ * Counts the keys as the caller, which passes all checks of a read without reading values. Unless `serializable`, the
+ * member then has every write that was acknowledged before the call.
+ */
+export async function authorize(
+  own: OwnRpcs,
+  call: KvCall,
+  prefixes: readonly string[],
+  serializable: boolean,
+): Promise<void> {
+  const count = (prefix: string) => ({ ...rangeOf(prefix), count_only: true, serializable });
+  const error = await own.ask(rpcs.txn, call, { success: prefixes.map((one) => ({ request_range: count(one) })) });
+  if (!(error instanceof RosterError)) return;
+  // A partial configuration would be worse than none, so the error names the prefix that is denied.
+  for (const prefix of isDenied(error) ? prefixes : []) {
+    if (!isDenied(await own.ask(rpcs.range, call, count(prefix)))) continue;
+    throw new HttpError(`${error.message}: ${prefix}`, {
+      status: 403,
+      code: 'PermissionDenied',
+      hint: `Ask for a role that may read ${prefix}: rosterctl role grant-permission ROLE read ${prefix} --prefix.`,
+    });
+  }
+  throw error;
+}
+
+const isDenied = (result: object): boolean =>
+  result instanceof RosterError && result.status === GrpcStatus.PERMISSION_DENIED;

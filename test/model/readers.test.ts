@@ -1,0 +1,49 @@
+/** Whatever a parser accepts, the code behind it can use. damaged-store.test.ts checks the running programs. */
+import { decode } from 'dns-packet';
+import { expect, it } from 'vitest';
+import { readInstance } from '../../client/discovery/instance.ts';
+import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { appliedWrites } from '../../model/releases/applied.ts';
+import { readRelease } from '../../model/releases/release.ts';
+import { valuesByKey } from '../../model/releases/released-values.ts';
+import { RecordCache } from '../../registrator/dns/records.ts';
+import { singleMutations } from './mutations.ts';
+
+/** A response with one answer, to a question for the root name. */
+const RESPONSE_HEAD = Buffer.from([0, 0, 128, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0, 0, 16, 0, 1]);
+
+it('every accepted instance has valid DNS records', () => {
+  const texts = [...singleMutations('address'), ...singleMutations('instance')];
+  const accepted = texts.flatMap((text) => readInstance('/catalog/', '/catalog/shop/a', text) ?? []);
+  expect(accepted.length).toBeGreaterThan(100);
+  for (const instance of accepted) {
+    const { address, srv, txt } = new RecordCache('consul').of(instance);
+    for (const record of [address, srv, txt]) {
+      expect(decode(Buffer.concat([RESPONSE_HEAD, record])).answers).toHaveLength(1);
+    }
+  }
+});
+
+it('every accepted release can be decoded', () => {
+  const accepted = [...singleMutations('release')].flatMap((text) => readRelease(text) ?? []);
+  expect(accepted.length).toBeGreaterThan(50);
+  for (const release of accepted) {
+    expect(() => appliedWrites(release, '/a/', valuesByKey(release, '/a/'))).not.toThrow();
+    expect(() => `${new Date(release.at).toISOString()} ${release.canary} ${release.ended}`).not.toThrow();
+  }
+});
+
+it('reports a skipped key once, and again after it was repaired or deleted', () => {
+  const reports: string[] = [];
+  const skipped = new SkippedKeys((first, count) => reports.push(`${first} ${count}`));
+  const read = (keys: Record<string, boolean>) => {
+    for (const [key, isSkipped] of Object.entries(keys)) skipped.set(key, isSkipped);
+    skipped.retain(new Set(Object.keys(keys)));
+    skipped.flush();
+  };
+  read({ a: true, b: true });
+  read({ a: true, b: true });
+  read({ a: false });
+  read({ a: true, b: true, c: true });
+  expect(reports).toEqual(['a 2', 'a 3']);
+});
