@@ -56,6 +56,8 @@ const allowed: Record<string, readonly string[]> = {
   // The machine that a program runs on.
   'lib/host': ['core/util', 'core/errors.ts'],
   'lib/host/docker': ['lib/host'],
+  // The HTTP listener of the agent and the renderer.
+  'lib/http': ['lib/host'],
   // Text that may hold any bytes, and Go's rules for it.
   'lib/text': ['core/util'],
   'lib/go-template': ['lib/text', 'core/util'],
@@ -255,6 +257,7 @@ const allowed: Record<string, readonly string[]> = {
     'lib/formats',
     'lib/go-template',
     'lib/host',
+    'lib/http',
     'lib/grpc',
     'core/rpc',
     'core/wire',
@@ -280,7 +283,7 @@ const allowed: Record<string, readonly string[]> = {
     'model',
     'lib/host',
   ],
-  'confd/program': ['confd', 'model', 'client', 'lib/formats', 'lib/host', 'core/util', 'core/errors.ts'],
+  'confd/program': ['confd', 'model', 'client', 'lib/formats', 'lib/host', 'lib/http', 'core/util', 'core/errors.ts'],
 
   bench: [
     'core',

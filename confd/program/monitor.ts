@@ -2,12 +2,13 @@
  * HTTP endpoints of a running renderer: /health, /ready, /metrics and /status. The hooks of the renderer feed the
  * counters.
  */
-import { createServer, type RequestListener, type Server } from 'node:http';
+import type { RequestListener } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
-import { refuseForeignPages } from '../../lib/host/foreign-pages.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
-import { SettingsError } from './settings.ts';
+import { parseListenFlag, SettingsError } from './settings.ts';
 
 /** The response of `/status`, which `roster confd status` prints. */
 export interface StatusReport {
@@ -30,8 +31,6 @@ export interface Watched {
 }
 
 /** In seconds. The range covers HAProxy socket commands as well as delayed reloads. */
-/** Open connections; further ones are closed. */
-const CONNECTIONS_MAX = 1_000;
 const LATENCY_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 
 export class Monitor {
@@ -144,33 +143,20 @@ export class Monitor {
     };
   }
 
-  /**
-   * Listens on `host:port`, `:port` or the path of a socket until closed. `allowedHosts`: see {@link refuseForeignPages}.
-   * Rejects with a {@link SettingsError}.
-   */
-  async listen(address: string, allowedHosts: readonly string[] = []): Promise<{ close(): Promise<void> }> {
-    const place = parseAddress(address);
-    if (place === undefined)
-      throw new SettingsError(`--listen: ${address} is not an address; use host:port or the path of a socket`);
-    const answer: RequestListener = (request, response) => {
+  /** Rejects with a {@link SettingsError} if the address cannot be used. */
+  async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
+    const handler: RequestListener = (request, response) => {
       this.#answer(request.url ?? '/').then(
         ({ status, type, text }) => response.writeHead(status, { 'content-type': type }).end(text),
         (error: unknown) => response.writeHead(500).end(`${String(error)}\n`),
       );
     };
-    // No browser can reach a unix socket.
-    const server = createServer('path' in place ? answer : refuseForeignPages(answer, [place.host, ...allowedHosts]));
-    server.maxConnections = CONNECTIONS_MAX;
-    await begin(server, place);
+    const listener = await listenHttp(handler, parseListenFlag(address), { allowedHosts }).catch((error: unknown) => {
+      throw new SettingsError(`--listen: ${messageOf(error)}`);
+    });
     if (!this.#measuresProcess) collectDefaultMetrics({ register: this.#registry });
     this.#measuresProcess = true;
-    return {
-      close: () =>
-        new Promise((resolve) => {
-          server.close(() => resolve());
-          server.closeAllConnections();
-        }),
-    };
+    return listener;
   }
 
   #report(): StatusReport {
@@ -209,22 +195,4 @@ export class Monitor {
     const missing = this.#wasDefined ? this.#unready() : ['the first render'];
     return json(missing.length === 0 ? 200 : 503, { ready: missing.length === 0, missing });
   }
-}
-
-type Place = { path: string } | { host: string; port: number };
-
-/** Parses the address of a listener. Returns undefined if it is invalid. */
-export function parseAddress(address: string): Place | undefined {
-  if (address.startsWith('/')) return { path: address };
-  const found = /^(?:https?:\/\/)?(\[[^\]]+\]|[^:/]*):(\d{1,5})\/?$/.exec(address);
-  if (found === null || Number(found[2]) > 65_535) return undefined;
-  return { host: found[1]!.replace(/^\[(.*)\]$/, '$1') || '127.0.0.1', port: Number(found[2]) };
-}
-
-function begin(server: Server, place: Place): Promise<void> {
-  return new Promise((resolve, reject) => {
-    // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
-    server.on('error', (error) => reject(new SettingsError(`--listen: ${error.message}`)));
-    server.listen(place, () => resolve());
-  });
 }

@@ -10,6 +10,7 @@ import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../../co
 import { similarNames } from '../../core/util/similar-names.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { messageOf } from '../../lib/host/log.ts';
+import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
 import { normalPath } from '../keys/scope.ts';
 import { parseDurationMs, parseWait } from '../resources/duration.ts';
 import { foreignPurpose, type Kind, OPTIONS, type Option } from './settings-table.ts';
@@ -219,6 +220,13 @@ function backendKind(name: string, from: string): BackendKind {
   const known = Object.keys(BACKENDS).join(', ');
   const problem = FOREIGN_BACKENDS.has(name) ? 'is not supported' : 'is not a backend';
   throw new SettingsError(`${from}: ${JSON.stringify(name)} ${problem}; use one of ${known}`);
+}
+
+/** @throws SettingsError */
+export function parseListenFlag(text: string): ListenAddress {
+  const address = parseListenAddress(text);
+  if (address !== undefined) return address;
+  throw new SettingsError(`--listen: ${text} is not an address; use host:port or the path of a socket`);
 }
 
 /** Returns all settings, or undefined if help was requested. Rejects with {@link SettingsError}. */

@@ -1,16 +1,14 @@
 /** `roster confd status`: prints the status of a running renderer as a table. */
 import { request } from 'node:http';
 import { messageOf } from '../../lib/host/log.ts';
-import { parseAddress, type StatusReport } from './monitor.ts';
-import { readSettings, SettingsError } from './settings.ts';
+import type { StatusReport } from './monitor.ts';
+import { parseListenFlag, readSettings, SettingsError } from './settings.ts';
 
 const ANSWER_TIMEOUT_MS = 5_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
 function ask(address: string): Promise<StatusReport> {
-  const place = parseAddress(address);
-  if (place === undefined)
-    throw new SettingsError(`--listen: ${address} is not an address; use host:port or the path of a socket`);
+  const place = parseListenFlag(address);
   const where = 'path' in place ? { socketPath: place.path } : place;
   return new Promise((resolve, reject) => {
     const asked = request({ ...where, path: '/status', timeout: ANSWER_TIMEOUT_MS }, (response) => {

@@ -1,18 +1,14 @@
 /** Serves the agent's API, on TCP ports and unix sockets. */
 import { Hono } from 'hono';
+import type { ListenAddress } from '../../lib/http/address.ts';
+import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
 import { consulRoutes } from '../consul/routes.ts';
 import { unavailableRoutes } from '../consul/unavailable.ts';
 import { WAITING_MAX, type Waits } from '../consul/waits.ts';
 import { endpoints } from '../operate/http.ts';
-import {
-  CONNECTIONS_MAX,
-  type HttpAddress,
-  type HttpEndpoints,
-  type ServeOptions,
-  serveHttp,
-} from '../operate/serve.ts';
+import { serveApp } from '../operate/serve.ts';
 import { limitMostBodies } from './body.ts';
 import { Refusal } from './refusal.ts';
 import { serviceRoutes } from './routes.ts';
@@ -26,7 +22,7 @@ GET            /health, /ready, /metrics
 Consul's API   /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
 `;
 
-export interface ApiOptions extends Omit<ServeOptions, 'connectionsMax'> {
+export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   /** Counts the blocking queries of all addresses. */
   readonly waits: Waits;
   /** Checks permissions before any route runs. */
@@ -34,15 +30,14 @@ export interface ApiOptions extends Omit<ServeOptions, 'connectionsMax'> {
   readonly hasLeader: () => Promise<boolean>;
 }
 
-/** `more` are further routes, `allowedHosts` further names of this host. Rejects if the server cannot listen on the address. */
+/** `more` holds additional routes. Rejects if the server cannot listen on the address. */
 export function serveApi(
   agent: RunningAgent,
   sources: ApiSources,
-  address: HttpAddress,
+  address: ListenAddress,
   more: Hono,
-  allowedHosts: readonly string[],
   { waits, guard, hasLeader, ...options }: ApiOptions,
-): Promise<HttpEndpoints> {
+): Promise<Listener> {
   const app = new Hono();
   app.onError((error, context) => {
     if (error instanceof Refusal) return context.text(`${error.message}\n`, error.status);
@@ -60,5 +55,5 @@ export function serveApi(
     const { method, path } = context.req;
     return context.text(`no such request: ${method} ${path}; GET / lists them\n`, 404);
   });
-  return serveHttp(app, address, allowedHosts, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
+  return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
 }

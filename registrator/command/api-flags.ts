@@ -1,20 +1,20 @@
 /** Flags for the API over which programs register services, and for the ways to find services: DNS and xDS. */
 import { type Command, InvalidArgumentError } from 'commander';
+import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../lib/http/address.ts';
 import { type ApiSources, apiSources } from '../consul/agent/sources.ts';
-import type { HttpAddress } from '../operate/serve.ts';
 import type { TlsFlags } from './server-tls.ts';
 import { domainName, each, keyPrefix, listenAddress } from './values.ts';
 
 export interface ApiFlags extends TlsFlags {
-  api?: HttpAddress[];
+  api?: ListenAddress[];
   apiCommands?: boolean;
   apiRequireToken?: boolean;
   consulKv?: string;
   consulKvWrites?: boolean;
   stateDir?: string;
-  dnsListen?: { host: string; port: number };
+  dnsListen?: TcpAddress;
   dnsDomain: string;
-  xdsListen?: { host: string; port: number };
+  xdsListen?: TcpAddress;
 }
 
 export function addApiFlags(command: Command): Command {
@@ -68,11 +68,9 @@ export function sourcesOfApi({ api, apiCommands = false, stateDir }: ApiFlags): 
   return api === undefined ? undefined : apiSources(stateDir, apiCommands);
 }
 
-function apiAddress(text: string): HttpAddress {
-  if (text.includes('/')) return { path: text.replace(/^unix:(?:\/\/)?/, '') };
-  try {
-    return listenAddress(text);
-  } catch {
+function apiAddress(text: string): ListenAddress {
+  const address = parseListenAddress(text);
+  if (address === undefined)
     throw new InvalidArgumentError('Expected a port, host:port, or the path of a unix socket.');
-  }
+  return address;
 }

@@ -3,6 +3,7 @@ import { Hono } from 'hono';
 import type { Client } from '../../client/client.ts';
 import type { Credentials } from '../../client/login.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import type { ListenAddress, TcpAddress } from '../../lib/http/address.ts';
 import { type AgentOptions, ownAddress, type RunningAgent } from '../agent.ts';
 import { prometheusTargets } from '../api/prometheus.ts';
 import { serveApi } from '../api/serve.ts';
@@ -19,21 +20,21 @@ import { QueryCounts } from '../dns/query-counts.ts';
 import { serveDns } from '../dns/server.ts';
 import { Zone } from '../dns/zone.ts';
 import { endpoints } from '../operate/http.ts';
-import { type HttpAddress, serveHttp } from '../operate/serve.ts';
+import { serveApp } from '../operate/serve.ts';
 import { serveXds } from '../xds/server.ts';
 import { Usage } from '../xds/usage.ts';
 import { UsageError } from './context.ts';
 import { type TlsFlags, tlsOf } from './server-tls.ts';
 
 export interface ServerFlags extends TlsFlags {
-  listen?: { host: string; port: number };
-  api?: HttpAddress[];
+  listen?: TcpAddress;
+  api?: ListenAddress[];
   apiRequireToken?: boolean;
   allowHost?: string[];
   hostname?: string;
-  dnsListen?: { host: string; port: number };
+  dnsListen?: TcpAddress;
   dnsDomain: string;
-  xdsListen?: { host: string; port: number };
+  xdsListen?: TcpAddress;
   layout?: string[];
   consulKv?: string;
   consulKvWrites?: boolean;
@@ -89,12 +90,12 @@ export async function openServers(
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
   const xds = xdsListen === undefined ? undefined : new Usage();
   const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
-  const names = hostname === undefined ? allowHost : [hostname, ...allowHost];
+  const allowedHosts = hostname === undefined ? allowHost : [hostname, ...allowHost];
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   if (listen !== undefined || sources !== undefined) callers.start();
   if (listen !== undefined) {
     const app = new Hono().route('/', guard).route('/', endpoints(agent, { queries, xds })).route('/', targets);
-    await add('--listen', serveHttp(app, listen, names));
+    await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
   if (sources !== undefined) {
     const found = new Hono().route('/', targets);
@@ -103,8 +104,8 @@ export async function openServers(
       found.route('/', externalRoutes({ client: store, catalog, layouts, callers }));
     }
     if (kv !== undefined) found.route('/', kv.routes);
-    const settings = { tls, log, waits, guard, hasLeader: leaderCheck(agent, store, layouts) };
-    for (const address of api) await add('--api', serveApi(agent, sources, address, found, names, settings));
+    const settings = { allowedHosts, tls, log, waits, guard, hasLeader: leaderCheck(agent, store, layouts) };
+    for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
   }
   const copied = async (flag: string): Promise<Catalog> => {
     if (catalog !== undefined) {

@@ -1,6 +1,6 @@
 /** The certificates of the API and of the xDS server. */
 import { messageOf } from '../../lib/host/log.ts';
-import { readTls, type TlsFiles } from '../operate/certificate.ts';
+import { readTls, type TlsFiles } from '../../lib/http/certificate.ts';
 import { UsageError } from './context.ts';
 
 export interface TlsFlags {

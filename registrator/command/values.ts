@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import { isInstanceAddress, normalPrefix } from '../../client/discovery/instance.ts';
+import { parseTcpAddress, type TcpAddress } from '../../lib/http/address.ts';
 import type { StopPolicy } from '../agent.ts';
 import { durationMs } from '../metadata/duration.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
@@ -58,10 +59,10 @@ export function ipAddress(text: string): string {
 }
 
 /** Parses the address of a listener, `host:port` or only a port; the default host is 127.0.0.1. */
-export function listenAddress(text: string): { host: string; port: number } {
-  const [, host, port] = /^(?:(\[[^\]]+\]|[^:]*):)?(\d+)$/.exec(text) ?? [];
-  if (port === undefined || Number(port) > 65_535) throw new InvalidArgumentError('Expected host:port or a port.');
-  return { host: (host || '127.0.0.1').replace(/^\[(.*)\]$/, '$1'), port: Number(port) };
+export function listenAddress(text: string): TcpAddress {
+  const address = parseTcpAddress(text);
+  if (address === undefined) throw new InvalidArgumentError('Expected host:port or a port.');
+  return address;
 }
 
 /** Parses the name of a host, or a domain with a leading dot. */

@@ -13,7 +13,7 @@ import { Http2Connection, type Http2Options } from '../../lib/grpc/http2/connect
 import { grpcHandler } from '../../lib/grpc/server/server.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { Catalog } from '../catalog/catalog.ts';
-import { followTls, readTls, type TlsFiles } from '../operate/certificate.ts';
+import { watchTlsFiles, readTls, type TlsFiles } from '../../lib/http/certificate.ts';
 import { Assignments } from './assignments.ts';
 import { ClientStream } from './client-stream.ts';
 import { DiscoveryRequest, DiscoveryResponse } from './messages.ts';
@@ -108,6 +108,6 @@ function secured(accept: (socket: Socket) => void, files: TlsFiles, log: Logger)
     },
     accept,
   );
-  followTls(server, files, log);
+  watchTlsFiles(server, files, log);
   return server;
 }

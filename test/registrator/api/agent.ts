@@ -13,7 +13,7 @@ import { openKv } from '../../../registrator/consul/kv/open.ts';
 import { leaderCheck } from '../../../registrator/consul/quorum.ts';
 import { Waits } from '../../../registrator/consul/waits.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
-import type { HttpAddress } from '../../../registrator/operate/serve.ts';
+import type { ListenAddress } from '../../../lib/http/address.ts';
 import { recordingLog } from '../store.ts';
 
 export interface ApiAgentOptions extends Partial<AgentOptions> {
@@ -21,7 +21,7 @@ export interface ApiAgentOptions extends Partial<AgentOptions> {
   endpoint: string;
   /** `NAME:PASSWORD` of the agent's user. */
   user?: string;
-  api?: HttpAddress;
+  api?: ListenAddress;
   stateDir?: string;
   allowCommands?: boolean;
   /** Serve the services of all hosts, from the layout `json`. */
@@ -73,7 +73,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   if (kv !== undefined) more.route('/', kv.routes);
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   const hasLeader = leaderCheck(agent, client, layouts);
-  const http = await serveApi(agent, sources, api, more, [], { waits, guard, hasLeader });
+  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader });
   const url = `http://127.0.0.1:${http.port}`;
   return {
     agent,

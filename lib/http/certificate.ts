@@ -1,7 +1,7 @@
 /** The certificate of a listener, from files. Replaced files are used without a restart. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type Server } from 'node:tls';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, messageOf } from '../host/log.ts';
 
 /** Interval at which the files are read again, in milliseconds. */
 const REREAD_MS = 10_000;
@@ -15,7 +15,7 @@ export interface TlsFiles {
 }
 
 /** The content of the files, with the lowest version that is accepted. */
-interface TlsTexts {
+interface TlsContents {
   readonly cert: string;
   readonly key: string;
   readonly ca?: string;
@@ -23,35 +23,35 @@ interface TlsTexts {
 }
 
 /** Throws if a file cannot be read, or if the key does not belong to the certificate. */
-export function readTls({ cert, key, clientCa }: TlsFiles): TlsTexts {
+export function readTls({ cert, key, clientCa }: TlsFiles): TlsContents {
   const ca = clientCa === undefined ? undefined : readFileSync(clientCa, 'utf8');
   const own = { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
-  const options: TlsTexts = { ...own, ...(ca && { ca }), minVersion: 'TLSv1.2' };
+  const options: TlsContents = { ...own, ...(ca && { ca }), minVersion: 'TLSv1.2' };
   createSecureContext(options);
   return options;
 }
 
-/** Uses the files of `server` again after they were replaced, until the server closes. */
-export function followTls(server: Server, files: TlsFiles, log: Logger): void {
-  let used = textOf(readTls(files));
-  let trouble = '';
+/** Reloads the certificate of `server` whenever its files change, until the server closes. */
+export function watchTlsFiles(server: Server, files: TlsFiles, log: Logger): void {
+  let used = joinPem(readTls(files));
+  let lastError = '';
   const timer = setInterval(() => {
     try {
       const options = readTls(files);
-      trouble = '';
-      const text = textOf(options);
+      lastError = '';
+      const text = joinPem(options);
       if (text === used) return;
       server.setSecureContext(options);
       used = text;
       log.info({ file: files.cert }, 'new certificate in use');
     } catch (error) {
       const reason = messageOf(error);
-      if (reason !== trouble) log.warn({ reason }, 'cannot use the new certificate; the last one stays in use');
-      trouble = reason;
+      if (reason !== lastError) log.warn({ reason }, 'cannot use the new certificate; the last one stays in use');
+      lastError = reason;
     }
   }, REREAD_MS);
   timer.unref();
   server.once('close', () => clearInterval(timer));
 }
 
-const textOf = ({ cert, key, ca }: TlsTexts): string => [cert, key, ca].join('\n');
+const joinPem = ({ cert, key, ca }: TlsContents): string => [cert, key, ca].join('\n');

@@ -1,0 +1,55 @@
+/**
+ * Protects unauthenticated HTTP ports from cross-site requests. A web page can reach the ports of its visitor's host
+ * directly, which the Origin header reveals, or through DNS rebinding, which the Host header reveals.
+ */
+import { readFileSync } from 'node:fs';
+import type { RequestListener } from 'node:http';
+import { isIP } from 'node:net';
+import { hostname } from 'node:os';
+
+/** Names under these domains never belong to a public site. */
+const PRIVATE_DOMAINS = /\.(?:localhost|local|internal|home\.arpa)$/;
+
+/**
+ * Rejects cross-site requests with 403. `allowed` lists additional names of this host; a leading dot matches all
+ * subdomains.
+ */
+export function withHostCheck(handler: RequestListener, allowed: readonly string[] = []): RequestListener {
+  const names = [...listOwnNames(), ...allowed.map(normalizeName)];
+  return (request, response) => {
+    const reason = findRejection(request.headers.host ?? 'localhost', request.headers.origin, names);
+    if (reason === undefined) return handler(request, response);
+    response.writeHead(403, { 'content-type': 'text/plain; charset=UTF-8' }).end(`${reason}\n`);
+  };
+}
+
+function findRejection(host: string, origin: string | undefined, names: readonly string[]): string | undefined {
+  const name = normalizeName(host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1'));
+  const isAllowed = names.some((own) => name === own || (own.startsWith('.') && name.endsWith(own)));
+  if (!isPrivateName(name) && !isAllowed) {
+    return `the Host header names "${name}", which may be a website; use the IP address or host name of this machine, or start the agent with --allow-host ${name}`;
+  }
+  if (origin === undefined || origin.replace(/^https?:\/\//, '') === host) return undefined;
+  return `the request comes from a page of another site (Origin: ${origin})`;
+}
+
+const normalizeName = (name: string): string => name.toLowerCase().replace(/\.$/, '');
+
+function isPrivateName(name: string): boolean {
+  return isIP(name) !== 0 || !name.includes('.') || PRIVATE_DOMAINS.test(name);
+}
+
+/** The host name, also with the domains in which this host looks up short names. */
+function listOwnNames(): string[] {
+  const own = normalizeName(hostname());
+  return [own, ...readSearchDomains().map((domain) => `${own.split('.')[0]}.${normalizeName(domain)}`)];
+}
+
+function readSearchDomains(): string[] {
+  try {
+    const lines = readFileSync('/etc/resolv.conf', 'utf8').matchAll(/^(?:search|domain)[ \t]+(.+)$/gm);
+    return [...lines].flatMap(([, domains]) => domains!.trim().split(/\s+/));
+  } catch {
+    return [];
+  }
+}

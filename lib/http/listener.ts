@@ -1,0 +1,103 @@
+/** The HTTP listener of the agent and the renderer, on a TCP port or a unix socket. */
+import { lstatSync, rmSync } from 'node:fs';
+import { chmod } from 'node:fs/promises';
+import { createServer, type RequestListener, type Server } from 'node:http';
+import { createServer as createHttpsServer } from 'node:https';
+import { type AddressInfo, connect } from 'node:net';
+import { type Logger, silentLogger } from '../host/log.ts';
+import type { ListenAddress } from './address.ts';
+import { readTls, type TlsFiles, watchTlsFiles } from './certificate.ts';
+import { withHostCheck } from './host-check.ts';
+
+/** Default limit on open connections. Additional ones are closed at once. */
+export const CONNECTIONS_MAX = 1_000;
+/**
+ * Longer than the 90 s idle timeout of Go's clients: if the server closes first, a client's next request, such as a
+ * heartbeat, can be lost.
+ */
+const IDLE_TIMEOUT_MS = 100_000;
+
+export interface ListenerOptions {
+  /** Additional allowed Host headers: see {@link withHostCheck}. */
+  readonly allowedHosts?: readonly string[];
+  readonly connectionsMax?: number;
+  /** Serves HTTPS with this certificate, except on a unix socket. */
+  readonly tls?: TlsFiles | undefined;
+  /** Permissions of a unix socket. By default, the umask decides. */
+  readonly socketMode?: number;
+  readonly log?: Logger;
+}
+
+export interface Listener {
+  /** 0 for a unix socket. */
+  readonly port: number;
+  /** Also closes open connections. */
+  close(): Promise<void>;
+}
+
+/** Rejects if the address or the certificate cannot be used. */
+export async function listenHttp(
+  handler: RequestListener,
+  address: ListenAddress,
+  options: ListenerOptions = {},
+): Promise<Listener> {
+  const { connectionsMax = CONNECTIONS_MAX, socketMode } = options;
+  const isSocket = 'path' in address;
+  if (isSocket) await removeStaleSocket(address.path);
+  const server = isSocket ? createSocketServer(handler) : createTcpServer(handler, address.host, options);
+  server.maxConnections = connectionsMax;
+  server.keepAliveTimeout = IDLE_TIMEOUT_MS;
+  await new Promise<void>((resolve, reject) => {
+    // Never removed, because a failed accept (too many open files) must not end the process.
+    server.on('error', reject);
+    // Many clients may connect at once, for example after a restart.
+    server.listen({ ...address, backlog: connectionsMax }, () => resolve());
+  });
+  if (isSocket && socketMode !== undefined) await chmod(address.path, socketMode);
+  return {
+    port: isSocket ? 0 : (server.address() as AddressInfo).port,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        server.closeAllConnections();
+      }),
+  };
+}
+
+/** Needs no Host check, because no browser can reach a unix socket. */
+function createSocketServer(handler: RequestListener): Server {
+  return createServer((request, response) => {
+    // Clients send anything here, even the socket path, which is not a valid host.
+    request.headers.host = 'localhost';
+    handler(request, response);
+  });
+}
+
+function createTcpServer(
+  handler: RequestListener,
+  host: string,
+  { allowedHosts = [], tls, log = silentLogger }: ListenerOptions,
+): Server {
+  const checked = withHostCheck(handler, [host, ...allowedHosts]);
+  if (tls === undefined) return createServer(checked);
+  const server = createHttpsServer({ ...readTls(tls), requestCert: tls.clientCa !== undefined }, checked);
+  watchTlsFiles(server, tls, log);
+  return server;
+}
+
+/** Removes the socket file of a process that was killed. Throws if the file is something else, or in use. */
+async function removeStaleSocket(path: string): Promise<void> {
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  if (found === undefined) return;
+  if (!found.isSocket()) throw new Error(`${path} exists and is not a socket`);
+  const inUse = await new Promise<boolean>((resolve) => {
+    const probe = connect(path, () => {
+      probe.destroy();
+      resolve(true);
+    });
+    // Any other error, such as a missing permission, may mean that a process listens.
+    probe.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED'));
+  });
+  if (inUse) throw new Error(`another process listens on ${path}`);
+  rmSync(path, { force: true });
+}
