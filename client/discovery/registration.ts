@@ -7,7 +7,8 @@ import { valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import type { KeptKey } from '../presence/kept-key.ts';
-import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys, type WantedPairs } from '../presence/kept-keys.ts';
+import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys } from '../presence/kept-keys.ts';
+import type { WantedPairs } from '../presence/lease-writer.ts';
 import { hostAddresses } from './host-address.ts';
 import {
   defaultId,

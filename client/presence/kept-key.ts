@@ -2,7 +2,8 @@
 import { namesCheck } from '../call-options.ts';
 import { valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
-import { KEEP_NAMES, type KeepOptions, KeptKeys, type WantedPairs } from './kept-keys.ts';
+import { KEEP_NAMES, type KeepOptions, KeptKeys } from './kept-keys.ts';
+import type { WantedPairs } from './lease-writer.ts';
 
 const checkKeep = namesCheck<KeepOptions>(KEEP_NAMES);
 

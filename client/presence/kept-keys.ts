@@ -1,22 +1,19 @@
 /**
- * Keys that the store has while this program runs: on a lease, and written again whenever the store has lost them. What
- * the keys are is up to the subclass.
+ * Keeps keys in the store while this process runs: on a lease, and rewritten whenever the store loses them. A subclass
+ * says which keys it wants.
  */
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
-import { Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
-import type { KeptLease } from '../api.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
+import type { EtcdClient } from '../api.ts';
+import { keyBytes } from '../key.ts';
 import type { OptionNames } from '../options/option-names.ts';
-import { del, get, pairAt, put, unchanged } from '../recipes/ops.ts';
+import { hasCode, LeaseWriter, type WantedPairs } from './lease-writer.ts';
 
-/** Interval at which the keys are compared with the store. Between that, watches report changes. */
+/** Interval at which the keys are compared with the store. In between, watches report changes. */
 const VERIFY_MS = 30_000;
-/** Limit on each call with which the keys are withdrawn at the end. After that, they expire with their lease. */
-const FAREWELL_MS = 2_000;
-/** How many of its leases a program remembers. A key on one of them is its own. */
-const OWN_LEASES_MAX = 16;
+/** Time limit for each call that removes the keys on close. After that, they expire with their lease. */
+const CLOSE_TIMEOUT_MS = 2_000;
 
 export interface KeptEvents {
   /** The store does not have the keys as they should be. The program goes on trying. See {@link KeptKeys.problem}. */
@@ -36,31 +33,39 @@ export const KEEP_TTL_SECONDS = 15;
 
 export const KEEP_NAMES: OptionNames<KeepOptions> = { ttlSeconds: 'call', signal: 'call' };
 
-/** The value of each key; `undefined` if the key should not exist. */
-export type WantedPairs = ReadonlyMap<string, Uint8Array | undefined>;
+export interface KeepPolicy {
+  /** A prefix of all wanted keys. One watch on it replaces the watch per key. */
+  readonly watchPrefix?: string;
+  /** Accept a user that may write the keys but not read them. */
+  readonly allowWriteOnly?: boolean;
+  /** Delays between failed attempts. */
+  readonly backoff?: Backoff;
+}
+
+type KeepClient = EtcdClient & { readonly closed?: AbortSignal };
 
 export abstract class KeptKeys extends EventEmitter<KeptEvents> implements AsyncDisposable {
-  readonly #client: KeyCalls;
-  readonly #ttlSeconds: number;
-  readonly #ends: readonly (AbortSignal | undefined)[];
+  readonly #client: KeepClient;
+  readonly #policy: KeepPolicy;
+  readonly #writer: LeaseWriter;
+  readonly #closeSignals: readonly (AbortSignal | undefined)[];
+  #removeListeners: readonly (() => void)[] = [];
   readonly #stop = new AbortController();
-  #forget: readonly (() => void)[] = [];
-  #lease: KeptLease | undefined;
-  readonly #own: bigint[] = [];
-  /** The keys have been written once. Another program that writes them later, keeps them. */
-  #isClaimed = false;
-  #problem: Error | undefined;
-  /** Ends the current pause, because the keys have changed. */
+  /** Ends the current wait, because the keys have changed, the lease is lost or the keeper closes. */
   #wake = new AbortController();
+  #isPresent = false;
+  #problem: Error | undefined;
   #waiting: (() => void)[] = [];
   #running: Promise<void> | undefined;
-  #ended: Promise<void> | undefined;
+  #closed: Promise<void> | undefined;
 
-  constructor(client: KeyCalls, { ttlSeconds = KEEP_TTL_SECONDS, signal }: KeepOptions) {
+  constructor(client: KeepClient, { ttlSeconds = KEEP_TTL_SECONDS, signal }: KeepOptions, policy: KeepPolicy = {}) {
     super();
     this.#client = client;
-    this.#ttlSeconds = ttlSeconds;
-    this.#ends = [client.closed, signal];
+    this.#policy = policy;
+    this.#closeSignals = [client.closed, signal];
+    const { allowWriteOnly = false } = policy;
+    this.#writer = new LeaseWriter(client, { ttlSeconds, allowWriteOnly, onLeaseLost: () => this.#wake.abort() });
   }
 
   /** Names what is kept, for messages. */
@@ -78,14 +83,12 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
   }
 
   /**
-   * Resolves when the store has the keys, or cannot be reached: they follow when it answers. Rejects if it refuses them.
+   * Resolves when the store has the keys, or is unreachable: they are written when it is back. Closes and rejects if the
+   * store rejects them.
    */
   async start(): Promise<this> {
-    this.#forget = this.#ends.map((signal) => onAbort(signal, () => void this.close()));
-    const written = this.written();
-    this.#running = this.#run(this.#stop.signal);
     try {
-      await written;
+      await this.written();
     } catch (error) {
       await this.close();
       throw error;
@@ -93,149 +96,144 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     return this;
   }
 
-  /** Compares with the store at once. Resolves and rejects like `start`, but goes on in any case. */
-  protected async written(): Promise<void> {
-    const compared = new Promise<void>((resolve) => this.#waiting.push(resolve));
-    this.#wake.abort();
-    await compared;
-    if (this.#stop.signal.aborted) throw otherError(GrpcStatus.CANCELLED, `${this.title} is closed`);
-    const problem = this.#problem;
-    if (problem !== undefined && !(problem instanceof RosterError && problem.kind === 'unreachable')) throw problem;
-  }
-
-  /** Withdraws the keys. If the store cannot be reached, they expire with their lease. Never rejects. */
+  /** Removes the keys. If the store is unreachable, they expire with their lease. Never rejects. */
   close(): Promise<void> {
-    this.#ended ??= this.#end();
-    return this.#ended;
+    this.#closed ??= this.#removeKeys();
+    return this.#closed;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #end(): Promise<void> {
-    const isPresent = this.#isClaimed && this.#problem === undefined && !this.#client.closed.aborted;
-    if (isPresent && this.prepareEnd()) {
-      const over = new AbortController();
-      await Promise.race([this.written().catch(() => {}), sleep(FAREWELL_MS, over.signal)]);
-      over.abort();
+  /** Like `close`, but the keys stay until their lease expires, so that a successor can take them over without a gap. */
+  protected handOver(): Promise<void> {
+    this.#closed ??= this.#stopLoop().then(() => this.#writer.lease?.close());
+    return this.#closed;
+  }
+
+  /** Compares the keys with the store now, and from then on until `close`. Failures are retried with backoff. */
+  protected reconcile(): void {
+    this.#wake.abort();
+    if (this.#running !== undefined) return;
+    this.#running = this.#run(this.#stop.signal);
+    this.#removeListeners = this.#closeSignals.map((signal) => onAbort(signal, () => void this.close()));
+  }
+
+  /** Like `reconcile`, and resolves or rejects like `start`, without closing. */
+  protected async written(): Promise<void> {
+    if (!this.#stop.signal.aborted) {
+      const compared = new Promise<void>((resolve) => this.#waiting.push(resolve));
+      this.reconcile();
+      await compared;
     }
-    this.#stop.abort();
-    for (const forget of this.#forget) forget();
-    await this.#running;
-    await this.#lease?.revoke({ timeoutMs: FAREWELL_MS }).catch(() => {
+    if (this.#stop.signal.aborted) throw otherError(GrpcStatus.CANCELLED, `${this.title} is closed`);
+    const problem = this.#problem;
+    if (problem !== undefined && !(problem instanceof RosterError && problem.kind === 'unreachable')) throw problem;
+  }
+
+  /** Called after every failed attempt. `previous` is undefined for the first failure in a row. */
+  protected reportProblem(problem: Error, previous: Error | undefined): void {
+    if (previous?.message === problem.message) return;
+    // Deferred, so that an exception in a listener is not mistaken for a store error.
+    process.nextTick(() => {
+      if (this.#stop.signal.aborted) return;
+      const hasListener = (this as EventEmitter).emit('problem', problem);
+      // One line per outage is enough.
+      if (!hasListener && previous === undefined) process.emitWarning(problem.message, 'RosterWarning');
+    });
+  }
+
+  async #removeKeys(): Promise<void> {
+    if (this.#isPresent && !this.#client.closed?.aborted && this.prepareEnd()) {
+      await within(this.#stop.signal, (until) =>
+        Promise.race([this.written().catch(() => {}), sleep(CLOSE_TIMEOUT_MS, until)]),
+      );
+    }
+    await this.#stopLoop();
+    await this.#writer.lease?.revoke({ timeoutMs: CLOSE_TIMEOUT_MS }).catch(() => {
       // The keys expire with the lease.
     });
   }
 
+  async #stopLoop(): Promise<void> {
+    this.#stop.abort();
+    this.#wake.abort();
+    await this.#running;
+    for (const remove of this.#removeListeners) remove();
+  }
+
   async #run(signal: AbortSignal): Promise<void> {
-    const backoff = new Backoff();
+    const { backoff = new Backoff() } = this.#policy;
     while (!signal.aborted) {
       const wake = new AbortController();
       this.#wake = wake;
       const waiting = this.#waiting.splice(0);
       try {
-        const revision = await this.#compare(signal);
+        const { revision, hasWritten, conflict } = await this.#writer.reconcile(() => this.wanted(), signal);
+        if (conflict === undefined) this.#succeed(hasWritten);
+        else this.#fail(conflictError(conflict));
         backoff.reset();
         for (const resolve of waiting.splice(0)) resolve();
-        await this.#untilDue(revision, AbortSignal.any([signal, wake.signal]));
+        await this.#waitUntilDue(revision, wake.signal);
       } catch (error) {
-        if (error instanceof RosterError && error.code === 'LeaseNotFound') {
-          // The store has ended it before the client noticed.
-          this.#lease?.close();
-          this.#lease = undefined;
-          this.#waiting.unshift(...waiting);
-        } else {
-          if (!signal.aborted) this.#failed(error as Error);
-          for (const resolve of waiting) resolve();
-        }
-        await sleep(backoff.next(), AbortSignal.any([signal, wake.signal]));
+        // The next attempt gets a new lease, so this is not a failure yet.
+        if (hasCode(error, 'LeaseNotFound')) this.#waiting.unshift(...waiting.splice(0));
+        else if (!signal.aborted) this.#fail(error as Error);
+        for (const resolve of waiting) resolve();
+        await sleep(backoff.next(), wake.signal);
       }
     }
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** Writes what differs. Resolves with the revision at which the store had the keys. */
-  async #compare(signal: AbortSignal): Promise<number> {
-    for (;;) {
-      const lease = await this.#keptLease(signal);
-      const wanted = [...this.wanted()];
-      const read = await this.#client.txn({ success: wanted.map(([key]) => get(key)) }, { signal });
-      const compare: Compare[] = [];
-      const success: RequestOp[] = [];
-      let rival: string | undefined;
-      for (const [index, [key, value]] of wanted.entries()) {
-        const found = pairAt(read, index);
-        // Nobody else changes the keys between the comparison and the write.
-        compare.push(unchanged(key, found?.mod_revision ?? 0));
-        if (this.#isClaimed && this.#isForeign(found)) rival = key;
-        else if (value === undefined) {
-          if (found !== undefined && !this.#isForeign(found) && found.lease !== 0n) success.push(del(key));
-        } else if (found?.lease !== lease.id || !Buffer.from(value).equals(found.value)) {
-          success.push(put(key, value, lease.id));
+  /** Resolves when a key may have changed since `revision`, when it is time to verify, and when `signal` fires. */
+  async #waitUntilDue(revision: number | undefined, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return;
+    const keys = [...this.wanted().keys()];
+    const ownKeys = new Set(keys.map(keyBytes));
+    const { watchPrefix, allowWriteOnly } = this.#policy;
+    const waitForChange = async (key: string, start_revision: number, until: AbortSignal): Promise<void> => {
+      try {
+        const options = { prefix: watchPrefix !== undefined, start_revision, signal: until };
+        for await (const item of this.#client.watch(key, options)) {
+          // After a compaction or a restore, events may be missing.
+          if (item.kind === 'compacted') return;
+          if (item.kind === 'events' && item.events.some(({ kv }) => ownKeys.has(kv.key))) return;
         }
+      } catch (error) {
+        if (!allowWriteOnly || !hasCode(error, 'PermissionDenied')) throw error;
+        await aborted(until);
       }
-      const answer = success.length === 0 ? read : await this.#client.txn({ compare, success }, { signal });
-      if (!answer.succeeded) continue;
-      this.#isClaimed = true;
-      if (rival !== undefined) this.#failed(this.#taken(rival));
-      else if (success.length > 0 || this.#problem !== undefined) this.#succeeded();
-      return answer.header!.revision;
-    }
-  }
-
-  #isForeign(found: KeyValue | undefined): boolean {
-    return found !== undefined && found.lease !== 0n && !this.#own.includes(found.lease);
-  }
-
-  async #keptLease(signal: AbortSignal): Promise<KeptLease> {
-    if (this.#lease !== undefined && !this.#lease.lost.aborted) return this.#lease;
-    const lease = await this.#client.keepLease(this.#ttlSeconds, { signal });
-    this.#lease = lease;
-    this.#own.push(lease.id);
-    if (this.#own.length > OWN_LEASES_MAX) this.#own.shift();
-    return lease;
-  }
-
-  /** Resolves when the lease is lost, when a key has changed since `revision`, when it is time, and when `signal` fires. */
-  async #untilDue(revision: number, signal: AbortSignal): Promise<void> {
-    const either = AbortSignal.any([signal, this.#lease!.lost]);
-    await within(either, (until) =>
+    };
+    const watched = watchPrefix === undefined ? keys : [watchPrefix];
+    await within(signal, (until) =>
       Promise.race([
         sleep(VERIFY_MS, until),
-        ...[...this.wanted().keys()].map(async (key) => {
-          const watch = this.#client.watch(key, { start_revision: revision + 1, signal: until });
-          for await (const { kind } of watch) if (kind !== 'progress') return;
-        }),
+        ...(revision === undefined ? [] : watched.map((key) => waitForChange(key, revision + 1, until))),
       ]),
     );
   }
 
-  #succeeded(): void {
+  #succeed(hasWritten: boolean): void {
+    if (hasWritten || this.#problem !== undefined) process.nextTick(() => (this as EventEmitter).emit('written'));
+    this.#isPresent = true;
     this.#problem = undefined;
-    process.nextTick(() => (this as EventEmitter).emit('written'));
   }
 
-  #failed(error: Error): void {
-    const before = this.#problem;
-    const text = `the store does not list ${this.title}: ${error.message}; trying again`;
+  #fail(cause: Error): void {
+    const previous = this.#problem;
+    const text = `the store does not list ${this.title}: ${cause.message}; trying again`;
+    this.#isPresent = false;
     this.#problem =
-      error instanceof RosterError
-        ? new RosterError(error.code, error.status, text, { cause: error })
-        : new Error(text, { cause: error });
-    if (before?.message === text) return;
-    const problem = this.#problem;
-    // Later, so that an exception in a listener is not taken for a problem of the store.
-    process.nextTick(() => {
-      if (this.#stop.signal.aborted) return;
-      const isHeard = (this as EventEmitter).emit('problem', problem);
-      // One line for each outage is enough.
-      if (!isHeard && before === undefined) process.emitWarning(problem.message, 'RosterWarning');
-    });
+      cause instanceof RosterError
+        ? new RosterError(cause.code, cause.status, text, { cause })
+        : new Error(text, { cause });
+    this.reportProblem(this.#problem, previous);
   }
+}
 
-  #taken(key: string): Error {
-    const text = `another program has written ${key} and keeps it; give each of them an id of its own`;
-    return otherError(GrpcStatus.ALREADY_EXISTS, text);
-  }
+function conflictError(key: string): Error {
+  const text = `another program has written ${key} and keeps it; give each of them an id of its own`;
+  return otherError(GrpcStatus.ALREADY_EXISTS, text);
 }

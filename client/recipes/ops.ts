@@ -18,8 +18,8 @@ export function put(key: Key, value: Uint8Array = EMPTY_BYTES, lease = 0n): Requ
   return { request_put: { ...defaults(PutRequest), key: keyBytes(key), value, lease } };
 }
 
-export function get(key: Key): RequestOp {
-  return { request_range: { ...defaults(RangeRequest), key: keyBytes(key) } };
+export function get(key: Key, options: Partial<RangeRequest> = {}): RequestOp {
+  return { request_range: { ...defaults(RangeRequest), ...options, key: keyBytes(key) } };
 }
 
 export function del(key: Key): RequestOp {

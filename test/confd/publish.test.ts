@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { Client } from '../../client/client.ts';
 import { type ConfdIo, runConfd } from '../../confd/program/cli.ts';
 import { Publisher } from '../../confd/program/publisher.ts';
@@ -151,6 +151,41 @@ describe('--publish', () => {
     await stop();
   });
 
+  it('restores a report that was deleted or overwritten', async () => {
+    await shop.put({ '/app/a': '1' });
+    await simple('x', 'a={{getv "/app/a"}}');
+    const stop = run(['-publish', 'state', '-node-name', 'n']);
+    const restored = { 'n/x.toml': { state: 'ok' } };
+    await expect.poll(() => published()).toMatchObject(restored);
+    await shop.client.delete(PUBLISHED_PREFIX, { prefix: true });
+    await expect.poll(() => published()).toMatchObject(restored);
+    await shop.client.put(`${PUBLISHED_PREFIX}n/x.toml`, '{}');
+    await expect.poll(() => published()).toMatchObject(restored);
+    await stop();
+  });
+
+  it('publishes more reports than one transaction holds, with one watch, and rewrites only what changes', async () => {
+    const client = new Client({ endpoints: [shop.endpoint] });
+    const watch = vi.spyOn(client, 'watch');
+    const publisher = new Publisher(client, { node: 'n', withOutput: true, log: recordingLog() });
+    const reports = Array.from({ length: 150 }, (_, index): PublishedTemplate => {
+      const output = 'x'.repeat(index < 40 ? OUTPUT_BYTES_MAX : 1);
+      return { resource: `r${index}`, prefixes: [], reloads: 0, state: 'ok', output };
+    });
+    const versions = async () =>
+      (await client.getPrefix(PUBLISHED_PREFIX, { keysOnly: true })).kvs.map(({ version }) => version).sort();
+    try {
+      publisher.update(() => reports);
+      await expect.poll(versions).toEqual(Array(150).fill(1));
+      publisher.update(() => [{ ...reports[0]!, reloads: 1 }, ...reports.slice(2)]);
+      await expect.poll(versions).toEqual([...Array(148).fill(1), 2]);
+      expect(new Set(watch.mock.calls.map(([key]) => key))).toEqual(new Set([`${PUBLISHED_PREFIX}n/`]));
+    } finally {
+      await publisher.close();
+      client.close();
+    }
+  });
+
   it('keeps the keys when the settings are read again', async () => {
     await shop.put({ '/app/a': '1' });
     await simple('x', 'a={{getv "/app/a"}}');
@@ -215,6 +250,7 @@ keys = ["/app"]
       expect({ code, stderr }).toMatchObject({ code: 0 });
     };
     const client = new Client({ endpoints: [store.endpoint], user: 'reader', password: 'pw' });
+    const root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
     try {
       const open = access.slice(0, 2);
       for (const command of ['user add root:pw', 'user grant-role root root', 'user add reader:pw', 'role add reader'])
@@ -232,11 +268,13 @@ keys = ["/app"]
       expect(warnings()).toEqual(['warn cannot publish the state of the templates; rendering goes on']);
       await ctl('put /app/a 2');
       await expect.poll(() => shop.read('x')).toBe('a=2');
-      await ctl(`role grant-permission reader readwrite ${PUBLISHED_PREFIX} --prefix`);
-      await expect.poll(() => published(client)).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok' } });
+      // Write permission is enough.
+      await ctl(`role grant-permission reader write ${PUBLISHED_PREFIX} --prefix`);
+      await expect.poll(() => published(root)).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok' } });
       await stop();
     } finally {
       client.close();
+      root.close();
       await store.stop();
     }
   });

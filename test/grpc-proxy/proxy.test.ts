@@ -7,9 +7,12 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import { AUTHOR_HEADER, ChangesRequest, REASON_HEADER } from '../../core/wire/history.ts';
 import * as m from '../../core/wire/messages.ts';
+import { SCHEMAS_PREFIX } from '../../model/schemas/schema.ts';
 import { UsageError } from '../../server/config/flag-table.ts';
 import { readProxyFlags } from '../../server/programs/grpc-proxy/flags.ts';
+import { Registration } from '../../server/programs/grpc-proxy/registration.ts';
 import { Upstream } from '../../server/transport/upstream/upstream.ts';
+import { recordingLog } from '../registrator/store.ts';
 import { startDns } from '../support/dns.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { Authority, hasOpenssl, TlsFolder } from '../tls/authority.ts';
@@ -291,6 +294,24 @@ describe('the member list', () => {
     expect(JSON.parse(text(kvs[0]))).toMatchObject({ Op: 0, Addr: 'one:23790' });
     await second.close();
     await expect.poll(urls, WAIT).toEqual(['one:23790']);
+    await direct.delete('/proxies/one:23790');
+    await expect.poll(urls, WAIT).toEqual(['one:23790']);
+  });
+
+  it('reuses one lease while the store rejects the registration', async () => {
+    const client = { endpoints: [store.endpoint] };
+    const countLeases = async () => (await direct.leases()).leases.length;
+    const before = await countLeases();
+    const schemaKey = `${SCHEMAS_PREFIX}/rejected/`;
+    await direct.put(schemaKey, '{"additionalProperties": false}');
+    const log = recordingLog();
+    const options = { prefix: '/rejected', address: 'one:23790', name: 'one', ttlSeconds: 60 };
+    const registration = new Registration({ ...options, client, log });
+    undo.push(() => registration.close());
+    await expect.poll(() => log.lines, WAIT).toContain('warn cannot register with the resolver prefix: retrying');
+    await direct.delete(schemaKey);
+    await expect.poll(() => registration.members(), WAIT).toHaveLength(1);
+    expect(await countLeases()).toBe(before + 1);
   });
 });
 

@@ -3,10 +3,12 @@
  * proxies (etcd: clientv3/naming/endpoints). The registration has a lease of its own.
  */
 import { Client, type ClientOptions } from '../../../client/client.ts';
+import { KeptKeys } from '../../../client/presence/kept-keys.ts';
+import type { WantedPairs } from '../../../client/presence/lease-writer.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, Member } from '../../../core/wire/messages.ts';
-import { aborted, sleep } from '../../../lib/host/wait.ts';
-import type { Logger } from '../../config/log.ts';
+import type { Logger } from '../../../lib/host/log.ts';
+import { Backoff } from '../../../lib/host/wait.ts';
 
 export interface RegistrationOptions {
   readonly client: ClientOptions;
@@ -20,51 +22,45 @@ export interface RegistrationOptions {
   readonly log: Logger;
 }
 
-/** Delay before registering again. */
-const RETRY_MS = 1000;
+const RETRY_MIN_MS = 1_000;
+const RETRY_MAX_MS = 5_000;
 
-export class Registration {
-  readonly #options: RegistrationOptions;
+export class Registration extends KeptKeys {
+  protected override readonly title = 'this proxy';
+  readonly #prefix: string;
+  readonly #wanted: WantedPairs;
   readonly #client: Client;
-  readonly #over = new AbortController();
-  readonly #running: Promise<void>;
 
   constructor(options: RegistrationOptions) {
-    this.#options = options;
-    this.#client = new Client(options.client);
-    this.#running = this.#run(this.#over.signal);
+    const { ttlSeconds, prefix, address, name, log } = options;
+    const key = `${prefix}/${address}`;
+    const value = JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name }) });
+    const client = new Client(options.client);
+    super(client, { ttlSeconds }, { allowWriteOnly: true, backoff: new Backoff(RETRY_MIN_MS, RETRY_MAX_MS) });
+    this.#prefix = prefix;
+    this.#wanted = new Map([[key, Buffer.from(value)]]);
+    this.#client = client;
+    this.on('written', () => log.info({ key }, 'registered with the resolver prefix'));
+    this.on('problem', ({ cause }) => {
+      log.warn({ key, error: cause }, 'cannot register with the resolver prefix: retrying');
+    });
+    this.reconcile();
   }
 
   /** All registered proxies. Rejects with a RosterError. */
   async members(): Promise<Member[]> {
-    const { kvs } = await this.#client.getPrefix(`${this.#options.prefix}/`);
+    const { kvs } = await this.#client.getPrefix(`${this.#prefix}/`);
     return kvs.flatMap((kv) => memberOf(kv) ?? []);
   }
 
   /** Removes this proxy's registration. */
-  async close(): Promise<void> {
-    this.#over.abort();
-    await this.#running;
+  override async close(): Promise<void> {
+    await super.close();
     this.#client.close();
   }
 
-  async #run(over: AbortSignal): Promise<void> {
-    const { prefix, address, name, ttlSeconds, log } = this.#options;
-    const key = `${prefix}/${address}`;
-    const value = JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name }) });
-    while (!over.aborted) {
-      try {
-        const lease = await this.#client.keepLease(ttlSeconds, { signal: over });
-        await this.#client.put(key, value, { lease: lease.id, signal: over });
-        log.info({ key }, 'registered with the resolver prefix');
-        await aborted(AbortSignal.any([over, lease.lost]));
-        if (over.aborted) await lease.revoke();
-        else log.warn({ key }, 'lost the registration: registering again');
-      } catch (error) {
-        if (!over.aborted) log.warn({ key, error }, 'cannot register with the resolver prefix: retrying');
-      }
-      await sleep(RETRY_MS, over);
-    }
+  protected override wanted(): WantedPairs {
+    return this.#wanted;
   }
 }
 

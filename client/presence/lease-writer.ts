@@ -1,0 +1,152 @@
+/** Reconciles keys with the store, on a lease of their own. One call of `reconcile` writes only what differs. */
+import { RosterError } from '../../core/errors.ts';
+import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
+import type { EtcdClient, KeptLease } from '../api.ts';
+import { del, get, pairAt, put, unchanged } from '../recipes/ops.ts';
+
+/** Limits on one transaction, well within etcd's defaults of 128 operations and 1.5 MiB. */
+const BATCH_KEYS_MAX = 64;
+const BATCH_BYTES_MAX = 512 * 1024;
+/** How many past leases are remembered. A key on one of them does not belong to another writer. */
+const OWN_LEASES_MAX = 16;
+
+/** The value of each key; `undefined` if the key should not exist. */
+export type WantedPairs = ReadonlyMap<string, Uint8Array | undefined>;
+type Batch = (readonly [key: string, value: Uint8Array | undefined])[];
+type Stored = Pick<KeyValue, 'lease' | 'mod_revision'>;
+
+export interface LeaseWriterOptions {
+  readonly ttlSeconds: number;
+  /** If the user may not read the keys, write them anyway. Changes by others then go unnoticed. */
+  readonly allowWriteOnly: boolean;
+  readonly onLeaseLost: () => void;
+}
+
+export interface Reconciled {
+  /** Changes after this revision have not been seen. Undefined if no key could be read. */
+  revision: number | undefined;
+  hasWritten: boolean;
+  /** A wanted key that another writer has taken over. */
+  conflict: string | undefined;
+}
+
+export class LeaseWriter {
+  readonly #client: Pick<EtcdClient, 'txn' | 'keepLease'>;
+  readonly #options: LeaseWriterOptions;
+  readonly #ownLeases: bigint[] = [];
+  /** Keys that were reconciled once. The first write takes a key over; after that, a newer writer wins. */
+  readonly #claimed = new Set<string>();
+  /** The last write of each key, so that values never have to be read back. Undefined while its outcome is unknown. */
+  readonly #writes = new Map<string, (Stored & { value: Uint8Array }) | undefined>();
+  #lease: KeptLease | undefined;
+
+  constructor(client: Pick<EtcdClient, 'txn' | 'keepLease'>, options: LeaseWriterOptions) {
+    this.#client = client;
+    this.#options = options;
+  }
+
+  get lease(): KeptLease | undefined {
+    return this.#lease;
+  }
+
+  /** Also deletes the keys that are no longer wanted. */
+  async reconcile(readWanted: () => WantedPairs, signal: AbortSignal): Promise<Reconciled> {
+    const lease = await this.#ensureLease(signal);
+    const wanted = readWanted();
+    const dropped = [...this.#writes.keys()].filter((key) => !wanted.has(key));
+    for (const key of this.#claimed) if (!wanted.has(key)) this.#claimed.delete(key);
+    const result: Reconciled = { revision: undefined, hasWritten: false, conflict: undefined };
+    try {
+      for (const batch of splitIntoBatches([...wanted, ...dropped.map((key) => [key, undefined] as const)])) {
+        let outcome: Reconciled | undefined;
+        while (outcome === undefined) outcome = await this.#reconcileBatch(batch, lease.id, signal);
+        for (const [key] of batch) if (wanted.has(key)) this.#claimed.add(key);
+        result.revision ??= outcome.revision;
+        result.conflict ??= outcome.conflict;
+        result.hasWritten ||= outcome.hasWritten;
+      }
+    } catch (error) {
+      if (hasCode(error, 'LeaseNotFound')) {
+        // The lease has expired, or the store was restored, and no renewal has noticed yet.
+        lease.close();
+        this.#lease = undefined;
+      }
+      throw error;
+    }
+    return result;
+  }
+
+  /** Resolves with undefined if a key has changed between the read and the write. */
+  async #reconcileBatch(batch: Batch, lease: bigint, signal: AbortSignal): Promise<Reconciled | undefined> {
+    const read = await this.#client
+      .txn({ success: batch.map(([key]) => get(key, { keys_only: true })) }, { signal })
+      .catch((error: unknown) => {
+        if (this.#options.allowWriteOnly && hasCode(error, 'PermissionDenied')) return undefined;
+        throw error;
+      });
+    const compare: Compare[] = [];
+    const changes: Batch = [];
+    let conflict: string | undefined;
+    for (const [index, [key, value]] of batch.entries()) {
+      const stored = read === undefined ? this.#writes.get(key) : pairAt(read, index);
+      if (read !== undefined) compare.push(unchanged(key, stored?.mod_revision ?? 0));
+      if (this.#claimed.has(key) && this.#isForeign(stored)) conflict = key;
+      else if (value !== undefined) {
+        if (stored?.lease !== lease || !this.#isLastWrite(key, value, stored)) changes.push([key, value]);
+      } else if (stored !== undefined && this.#ownLeases.includes(stored.lease)) changes.push([key, undefined]);
+      else this.#writes.delete(key);
+    }
+    if (changes.length === 0) return { revision: read?.header?.revision, hasWritten: false, conflict };
+
+    for (const [key, value] of changes) if (value !== undefined) this.#writes.set(key, undefined);
+    const success = changes.map(([key, value]): RequestOp => (value === undefined ? del(key) : put(key, value, lease)));
+    const { succeeded, header } = await this.#client.txn({ compare, success }, { signal });
+    if (!succeeded) return undefined;
+    const { revision } = header!;
+    for (const [key, value] of changes) {
+      if (value === undefined) this.#writes.delete(key);
+      // Copied, because the caller may reuse its buffer.
+      else this.#writes.set(key, { value: Uint8Array.from(value), lease, mod_revision: revision });
+    }
+    return { revision: read && revision, hasWritten: true, conflict };
+  }
+
+  #isLastWrite(key: string, value: Uint8Array, stored: Stored): boolean {
+    const last = this.#writes.get(key);
+    return last?.mod_revision === stored.mod_revision && Buffer.compare(last.value, value) === 0;
+  }
+
+  #isForeign(stored: Stored | undefined): boolean {
+    return stored !== undefined && stored.lease !== 0n && !this.#ownLeases.includes(stored.lease);
+  }
+
+  async #ensureLease(signal: AbortSignal): Promise<KeptLease> {
+    if (this.#lease !== undefined && !this.#lease.lost.aborted) return this.#lease;
+    const lease = await this.#client.keepLease(this.#options.ttlSeconds, { signal });
+    lease.lost.addEventListener('abort', this.#options.onLeaseLost, { once: true });
+    this.#lease = lease;
+    this.#ownLeases.push(lease.id);
+    if (this.#ownLeases.length > OWN_LEASES_MAX) this.#ownLeases.shift();
+    return lease;
+  }
+}
+
+export function hasCode(error: unknown, code: RosterError['code']): boolean {
+  return error instanceof RosterError && error.code === code;
+}
+
+function* splitIntoBatches(pairs: Batch): Generator<Batch> {
+  let batch: Batch = [];
+  let bytes = 0;
+  for (const pair of pairs) {
+    const size = pair[1]?.length ?? 0;
+    if (batch.length === BATCH_KEYS_MAX || (batch.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
+      yield batch;
+      batch = [];
+      bytes = 0;
+    }
+    batch.push(pair);
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
+}
