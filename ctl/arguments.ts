@@ -3,8 +3,9 @@
  * `--flag=true|false` and `-f=value`.
  */
 import { type Command, Option } from 'commander';
+import { parseBoolean } from '../lib/flags/boolean.ts';
 import { CommandError, Exit } from './context.ts';
-import { goQuote, parseBoolean } from './go-text.ts';
+import { goQuote } from './go-text.ts';
 
 /** A boolean flag that is true unless `--flag=false` is given. */
 export function onByDefault(flag: string, description: string): Option {

@@ -1,45 +1,47 @@
-/** Users and passwords from flags, files, or from a question on the terminal. */
+/** Turns connection settings into client options, with rosterctl's exit codes and password prompt. */
 import type { Credentials } from '../client/login.ts';
-import { readPasswordFile } from '../lib/host/credential-files.ts';
+import type { TlsOptions } from '../client/tls.ts';
+import { UsageError } from '../core/util/usage-error.ts';
+import {
+  type ConnectionSettings,
+  chooseLogin,
+  type LoginSettings,
+  loadCredentials,
+  loadTls,
+  splitUser,
+} from '../lib/flags/connection.ts';
 import { messageOf } from '../lib/host/log.ts';
 import { CommandError, Exit, type Io } from './context.ts';
 
-/** The values of `--user NAME:PASSWORD`, `--password` and `--password-file`; '' for a flag that is not set. */
-export interface LoginFlags {
-  readonly user: string;
-  readonly password: string;
-  readonly passwordFile: string;
+/** Asks `question` on the terminal if the user has no password. */
+export async function readCredentials(io: Io, settings: LoginSettings, question: string): Promise<Credentials> {
+  const login = asCommandError(() => chooseLogin(settings));
+  if (login.kind === 'password-missing') return readUserAndPassword(io, login.user, question);
+  return asCommandError(() => loadCredentials(login));
 }
 
-export async function credentialsOf(io: Io, flags: LoginFlags, question: string): Promise<Credentials> {
-  const { user, password, passwordFile } = flags;
-  if (passwordFile !== '') {
-    if (user === '' || user.includes(':') || password !== '') {
-      throw new CommandError('a password file needs a user name, and no other password', Exit.BAD_ARGUMENTS);
-    }
-    return { user, password: fromFiles(() => readPasswordFile(passwordFile)) };
-  }
-  if (user === '') return {};
-  return password === '' ? userAndPassword(io, user, question) : { user, password };
-}
-
-/** Turns the error of an unusable credential file into a CommandError. */
-export function fromFiles<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new CommandError(messageOf(error));
-  }
-}
-
-/** Splits `NAME:PASSWORD`; asks `question` if there is no password. */
-export async function userAndPassword(
+/** Splits `NAME:PASSWORD`, and asks `question` if there is no password. */
+export async function readUserAndPassword(
   io: Io,
   text: string,
   question: string,
 ): Promise<{ user: string; password: string }> {
-  const colon = text.indexOf(':');
-  if (colon !== -1) return { user: text.slice(0, colon), password: text.slice(colon + 1) };
+  const pair = splitUser(text);
+  if (pair !== undefined) return pair;
   const { askSecret } = await import('./prompt.ts');
   return { user: text, password: await askSecret(io, question) };
+}
+
+/** `prefix` begins the names of the flags, as in `--dest-cert`. */
+export function readTls(settings: ConnectionSettings, { prefix = '', forceTls = false } = {}): TlsOptions | undefined {
+  const labels = { ca: `--${prefix}cacert`, cert: `--${prefix}cert`, key: `--${prefix}key` };
+  return asCommandError(() => loadTls(settings, { labels, forceTls }));
+}
+
+function asCommandError<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new CommandError(messageOf(error), error instanceof UsageError ? Exit.BAD_ARGUMENTS : Exit.ERROR);
+  }
 }

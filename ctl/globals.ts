@@ -1,12 +1,13 @@
 /** The global flags of the v3 commands. Each can also be set as a variable ETCDCTL_<NAME>; a flag takes precedence. */
 import { type Command, Option } from 'commander';
-import type { TlsOptions } from '../client/index.ts';
-import { goDurationMs } from '../core/util/go-duration.ts';
-import { readTlsFiles } from '../lib/host/credential-files.ts';
+import { parseBooleanVariable } from '../lib/flags/boolean.ts';
+import { DEFAULT_ENDPOINT, splitEndpoints } from '../lib/flags/connection.ts';
+import { parseDuration } from '../lib/flags/duration.ts';
+import { environmentName } from '../lib/flags/environment.ts';
+import { messageOf } from '../lib/host/log.ts';
 import { onByDefault } from './arguments.ts';
 import { CommandError, Exit, type Globals, type Io } from './context.ts';
-import { credentialsOf, fromFiles } from './credentials.ts';
-import { parseBoolean } from './go-text.ts';
+import { readCredentials, readTls } from './credentials.ts';
 import { expectText } from './input.ts';
 import { FORMATS, type Format } from './output/print.ts';
 
@@ -44,7 +45,7 @@ export function globalOptions(): Option[] {
     text(
       '--endpoints <list>',
       'host:port, http://, https:// or unix:// of the members, separated by commas',
-      '127.0.0.1:2379',
+      DEFAULT_ENDPOINT,
     ),
     text('-w, --write-out <format>', 'output format: fields, json, protobuf, simple, table', 'simple'),
     new Option('--hex', 'print bytes as \\x.. and ids in hexadecimal'),
@@ -75,9 +76,10 @@ export function globalOptions(): Option[] {
 /** Rejects with a CommandError when a flag or variable is invalid. */
 export async function readGlobals(program: Command, io: Io): Promise<Globals> {
   const flags = withVariables(program, io);
-  const tls = tlsOf(flags);
+  const endpoints = await endpointsOf(flags);
+  const tls = readTls({ ...flags, endpoints }, { forceTls: !flags.insecureTransport });
   return {
-    endpoints: await endpointsOf(flags),
+    endpoints,
     dialTimeoutMs: duration('dial-timeout', flags.dialTimeout),
     commandTimeoutMs: duration('command-timeout', flags.commandTimeout),
     format: formatOf(flags.writeOut),
@@ -86,8 +88,7 @@ export async function readGlobals(program: Command, io: Io): Promise<Globals> {
     tls,
     author: flags.author || undefined,
     message: flags.message.trim(),
-    credentials:
-      flags.authJwtToken === '' ? await credentialsOf(io, flags, 'Password: ') : { token: flags.authJwtToken },
+    credentials: await readCredentials(io, flags, 'Password: '),
     connection: {
       keepaliveTimeMs: duration('keepalive-time', flags.keepaliveTime),
       keepaliveTimeoutMs: duration('keepalive-timeout', flags.keepaliveTimeout),
@@ -101,16 +102,22 @@ function withVariables(program: Command, io: Io): Flags {
   const flags: Record<string, unknown> = { ...program.opts() };
   for (const option of program.options) {
     const name = option.attributeName();
-    const variable = io.env[`ETCDCTL_${option.long!.slice(2).toUpperCase().replaceAll('-', '_')}`];
-    const source = program.getOptionValueSource(name);
-    if (variable && source !== 'cli') {
-      flags[name] = option.isBoolean() || option.optional ? parseBoolean(variable) : variable;
-      if (flags[name] === undefined)
-        throw new CommandError(`invalid argument "${variable}" for "${option.long}" flag: it is true or false`);
+    const variable = environmentName(option.name(), 'ETCDCTL');
+    const text = io.env[variable];
+    if (text && program.getOptionValueSource(name) !== 'cli') {
+      flags[name] = option.isBoolean() || option.optional ? readBoolean(variable, text) : text;
     } else if (option.isBoolean()) flags[name] ??= false;
     if (typeof flags[name] === 'string') expectText(flags[name]);
   }
   return flags as unknown as Flags;
+}
+
+function readBoolean(variable: string, text: string): boolean {
+  try {
+    return parseBooleanVariable(variable, text);
+  } catch (error) {
+    throw new CommandError(messageOf(error));
+  }
 }
 
 function formatOf(text: string): Format {
@@ -119,7 +126,7 @@ function formatOf(text: string): Format {
 }
 
 function duration(name: string, text: string): number {
-  const ms = goDurationMs(text);
+  const ms = parseDuration(text);
   if (ms !== undefined) return ms;
   const why = /^\d+$/.test(text) ? 'missing unit in duration' : 'invalid duration';
   throw new CommandError(`invalid argument "${text}" for "--${name}" flag: time: ${why} "${text}"`);
@@ -132,27 +139,8 @@ function bytes(name: string, text: string): number {
   );
 }
 
-/** `prefix` begins the names of the flags. */
-export function readTls(files: { cacert: string; cert: string; key: string }, prefix = ''): TlsOptions {
-  const { cacert: ca, cert, key } = files;
-  const labels = { ca: `--${prefix}cacert`, cert: `--${prefix}cert`, key: `--${prefix}key` };
-  const tls = fromFiles(() => readTlsFiles({ ca, cert, key }, { labels }));
-  if ((cert === '') !== (key === '')) {
-    throw new CommandError(`${labels.cert} and ${labels.key} go together: one of them is missing`, Exit.BAD_ARGUMENTS);
-  }
-  return tls;
-}
-
-function tlsOf(flags: Flags): TlsOptions | undefined {
-  const tls = readTls(flags);
-  const skip = flags.insecureSkipTlsVerify;
-  const wanted =
-    Object.keys(tls).length > 0 || !flags.insecureTransport || (skip && /https:|unixs:/.test(flags.endpoints));
-  return wanted ? { ...tls, ...(skip && { insecureSkipVerify: true }) } : undefined;
-}
-
 async function endpointsOf(flags: Flags): Promise<string[]> {
-  if (flags.discoverySrv === '') return flags.endpoints.split(',').map((endpoint) => endpoint.trim());
+  if (flags.discoverySrv === '') return splitEndpoints(flags.endpoints);
   const { discovered } = await import('./discovery.ts');
   return discovered(flags.discoverySrv, flags.discoverySrvName, flags.insecureDiscovery);
 }

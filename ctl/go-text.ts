@@ -44,12 +44,6 @@ function parse(text: string, base: 10 | 16, name: string, fits: (value: bigint) 
 
 const complaint = (name: string, text: string, what: string) => `strconv.${name}: parsing ${goQuote(text)}: ${what}`;
 
-/** Parses a boolean like Go's strconv.ParseBool; undefined if it is invalid. */
-export function parseBoolean(text: string): boolean | undefined {
-  if (/^(?:1|t|T|true|TRUE|True)$/.test(text)) return true;
-  return /^(?:0|f|F|false|FALSE|False)$/.test(text) ? false : undefined;
-}
-
 const ESCAPES: Readonly<Record<string, string>> = {
   '\x07': '\\a',
   '\b': '\\b',

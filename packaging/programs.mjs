@@ -35,11 +35,15 @@ export const GROUPS = [
   {
     name: 'core',
     test: sources(
-      /^(?:core\/(?:util|wire|rpc|errors)|lib\/host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
+      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
     ),
     priority: 3,
   },
-  { name: 'client', test: sources(/^client\/(?!recipes|discovery|live|config|text|presence)/), priority: 2 },
+  {
+    name: 'client',
+    test: sources(/^(?:client\/(?!recipes|discovery|live|config|text|presence)|lib\/flags\/connection)/),
+    priority: 2,
+  },
   // A program is in no group: others would run it with their imports.
   { name: neededBy(['ctl/run.ts', 'ctl/input.ts', 'ctl/v3/kv.ts'], 'ctl'), debugName: 'ctl', priority: 1 },
 ];

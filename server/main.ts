@@ -7,7 +7,7 @@ import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
 import { AuditLog } from './config/audit-log.ts';
-import { UsageError } from './config/flag-table.ts';
+import { UsageError } from '../core/util/usage-error.ts';
 import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
 import { serveHelp } from './config/serve-help.ts';

@@ -56,6 +56,8 @@ const allowed: Record<string, readonly string[]> = {
   // The machine that a program runs on.
   'lib/host': ['core/util', 'core/errors.ts'],
   'lib/host/docker': ['lib/host'],
+  // Flags, environment variables and connection settings of all programs.
+  'lib/flags': ['lib/host', 'core/util'],
   // The HTTP listener of the agent and the renderer.
   'lib/http': ['lib/host'],
   // Text that may hold any bytes, and Go's rules for it.
@@ -77,7 +79,7 @@ const allowed: Record<string, readonly string[]> = {
   'client/options': ['core/util'],
   client: ['client/options', 'model', 'lib/host', 'core/rpc', 'core/wire', 'core/util', 'core/errors.ts'],
 
-  'server/config': ['lib/formats', 'core/util', 'core/errors.ts'],
+  'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
 
   'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2'],
   'server/transport/tls': ['server/config', 'core/errors.ts'],
@@ -119,13 +121,14 @@ const allowed: Record<string, readonly string[]> = {
     'server/transport/upstream',
     'server/config',
     'client',
+    'lib/flags',
     'lib/host',
     'core',
   ],
   'server/member/upkeep': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
 
   'server/api/threads': [],
-  'server/api/security': ['server/api/threads', 'server/config', 'lib/host', 'core'],
+  'server/api/security': ['server/api/threads', 'server/config', 'lib/flags', 'lib/host', 'core'],
   'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
     'lib/grpc/call',
@@ -136,7 +139,7 @@ const allowed: Record<string, readonly string[]> = {
     'server/config',
     'core',
   ],
-  'server/api/http': ['lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
+  'server/api/http': ['lib/flags', 'lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
   'server/api/monitoring': [
     'lib/grpc/call',
     'server/api/rpc',
@@ -158,6 +161,7 @@ const allowed: Record<string, readonly string[]> = {
   ],
   'server/api/spring': ['lib/formats', 'lib/grpc/call', 'server/api/http', 'server/api/kv', 'server/api/rpc', 'core'],
   'server/api/v2': [
+    'lib/text',
     'lib/formats/schema',
     'lib/grpc/call',
     'server/api/http',
@@ -191,7 +195,7 @@ const allowed: Record<string, readonly string[]> = {
   console: ['model', 'lib/formats/toml.ts'],
 
   'server/programs/service-manager': [],
-  'server/programs/init': ['server/config', 'core'],
+  'server/programs/init': ['server/config', 'lib/flags', 'core'],
   'server/programs/serve': [
     'server/console',
     'server/api',
@@ -213,11 +217,18 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'core'],
-  'server/programs/start': ['server/config', 'lib/host'],
-  'server/programs/tcp-gateway': ['server/programs/start', 'server/member/discovery', 'server/config', 'core'],
+  'server/programs/start': ['server/config', 'lib/host', 'core/util'],
+  'server/programs/tcp-gateway': [
+    'server/programs/start',
+    'server/member/discovery',
+    'server/config',
+    'lib/flags',
+    'core',
+  ],
   'server/programs/grpc-proxy': [
     'server/programs/start',
     'server/programs/tcp-gateway',
+    'lib/flags',
     'lib/grpc/call',
     'server/api/listeners',
     'server/api/monitoring',
@@ -231,7 +242,14 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   // Commands of one file, which work on the files of a stopped member.
-  'server/programs': ['server/api/security', 'server/member/start', 'server/storage', 'server/config', 'core'],
+  'server/programs': [
+    'server/api/security',
+    'server/member/start',
+    'server/storage',
+    'server/config',
+    'lib/flags',
+    'core',
+  ],
   'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'lib/host', 'core'],
 
   // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
@@ -240,6 +258,7 @@ const allowed: Record<string, readonly string[]> = {
     'server/storage',
     'server/config',
     'client',
+    'lib/flags',
     'lib/formats',
     'model',
     'lib/text',
@@ -254,6 +273,8 @@ const allowed: Record<string, readonly string[]> = {
   registrator: [
     'model',
     'client',
+    'lib/text',
+    'lib/flags',
     'lib/formats',
     'lib/go-template',
     'lib/host',
@@ -270,7 +291,15 @@ const allowed: Record<string, readonly string[]> = {
   'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
   'confd/reload': ['confd/events.ts', 'lib/host'],
-  'confd/resources': ['confd/reload', 'confd/templates', 'confd/keys', 'lib/formats', 'lib/host', 'core/util'],
+  'confd/resources': [
+    'confd/reload',
+    'confd/templates',
+    'confd/keys',
+    'lib/flags',
+    'lib/formats',
+    'lib/host',
+    'core/util',
+  ],
   'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host'],
   'confd/render': [
     'confd/events.ts',
@@ -283,7 +312,17 @@ const allowed: Record<string, readonly string[]> = {
     'model',
     'lib/host',
   ],
-  'confd/program': ['confd', 'model', 'client', 'lib/formats', 'lib/host', 'lib/http', 'core/util', 'core/errors.ts'],
+  'confd/program': [
+    'confd',
+    'model',
+    'client',
+    'lib/flags',
+    'lib/formats',
+    'lib/host',
+    'lib/http',
+    'core/util',
+    'core/errors.ts',
+  ],
 
   bench: [
     'core',

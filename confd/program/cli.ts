@@ -3,6 +3,7 @@
  * the settings are reloaded, it restarts the renderer. The caller handles signals.
  */
 import { resolveSrv } from 'node:dns/promises';
+import { UsageError } from '../../core/util/usage-error.ts';
 import type { EtcdClient } from '../../client/api.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
@@ -16,7 +17,7 @@ import type { Monitor } from './monitor.ts';
 import { type BackendWorld, type OpenedBackends, openBackends } from './open-keys.ts';
 import { MissingKeysError, persist, requireKeys } from './persist.ts';
 import type { Publisher } from './publisher.ts';
-import { readSettings, type Settings, SettingsError } from './settings.ts';
+import { readSettings, type Settings } from './settings.ts';
 import { usage } from './settings-table.ts';
 
 /** Input and output of the command. Everything has a default. */
@@ -79,7 +80,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
     return await runSessions(await begin(settings, limitMs, signal, io), argv, signal, io, children);
   } catch (error) {
-    if (error instanceof SettingsError) {
+    if (error instanceof UsageError) {
       complain(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
       return EXIT_USAGE;
     }
@@ -93,7 +94,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
 
 /**
  * Opens the log and the backends, and retries temporary failures for up to `limitMs`. Rejects with a {@link
- * SettingsError} or a {@link BackendError}.
+ * UsageError} or a {@link BackendError}.
  */
 async function begin(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
   const { logLevel: level, logFormat: format } = settings;
@@ -112,7 +113,7 @@ async function begin(settings: Settings, limitMs: number, signal: AbortSignal, i
 async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {
   if (secretKeyFile === undefined) return undefined;
   return SecretKeyFile.read(secretKeyFile, log).catch((error: unknown) => {
-    throw new SettingsError(messageOf(error));
+    throw new UsageError(messageOf(error));
   });
 }
 

@@ -4,11 +4,12 @@
  */
 import type { RequestListener } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
-import { parseListenFlag, SettingsError } from './settings.ts';
+import { parseListenFlag } from './settings.ts';
 
 /** The response of `/status`, which `roster confd status` prints. */
 export interface StatusReport {
@@ -143,7 +144,7 @@ export class Monitor {
     };
   }
 
-  /** Rejects with a {@link SettingsError} if the address cannot be used. */
+  /** Rejects with a {@link UsageError} if the address cannot be used. */
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
     const handler: RequestListener = (request, response) => {
       this.#answer(request.url ?? '/').then(
@@ -152,7 +153,7 @@ export class Monitor {
       );
     };
     const listener = await listenHttp(handler, parseListenFlag(address), { allowedHosts }).catch((error: unknown) => {
-      throw new SettingsError(`--listen: ${messageOf(error)}`);
+      throw new UsageError(`--listen: ${messageOf(error)}`);
     });
     if (!this.#measuresProcess) collectDefaultMetrics({ register: this.#registry });
     this.#measuresProcess = true;

@@ -3,14 +3,17 @@
  * creates the client of the store.
  */
 import type { RedisOptions } from 'ioredis';
+import { UsageError } from '../../core/util/usage-error.ts';
 import type { EtcdClient } from '../../client/api.ts';
 import { Client } from '../../client/client.ts';
 import { type Credentials, currentPassword } from '../../client/login.ts';
 import { agentName } from '../../client/own-name.ts';
+import type { TlsOptions } from '../../client/tls.ts';
 import { RosterError } from '../../core/errors.ts';
-import { readPasswordFile, readTlsFiles } from '../../lib/host/credential-files.ts';
+import { loadTls } from '../../lib/flags/connection.ts';
+import { readPasswordFile } from '../../lib/host/credential-files.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
-import { type Pem, pemOptions } from '../../lib/host/pem.ts';
+import { pemOptions } from '../../lib/host/pem.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { EnvironmentBackend } from '../keys/backends/environment.ts';
 import { ListedKeys } from '../keys/backends/listed-keys.ts';
@@ -19,7 +22,7 @@ import { RedisBackend } from '../keys/backends/redis.ts';
 import type { KeySource, OpenKeys } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
 import { openReleasedKeys } from '../keys/released-mirror.ts';
-import { type BackendKind, type Settings, SettingsError } from './settings.ts';
+import type { BackendKind, Settings } from './settings.ts';
 
 const REDIS_CONNECT_TIMEOUT_MS = 5_000;
 const REDIS_COMMAND_TIMEOUT_MS = 10_000;
@@ -41,25 +44,32 @@ export interface OpenedBackends {
   close(): void;
 }
 
+const TLS_LABELS = { ca: '--client-ca-keys', cert: '--client-cert', key: '--client-key' };
+
 interface Secrets {
-  readonly pem: Pem;
+  /** Undefined if nodes without a scheme use plaintext. */
+  readonly tls?: TlsOptions | undefined;
   readonly password?: Credentials['password'];
 }
 
 function readSecrets(settings: Settings, log: Logger): Secrets {
-  const { clientCa: ca, clientCert: cert, clientKey: key, password, passwordFile } = settings;
+  const { clientCa: cacert, clientCert: cert, clientKey: key, clientInsecure, password, passwordFile } = settings;
   if (password !== undefined && passwordFile !== undefined) {
-    throw new SettingsError('--password-file cannot be combined with another password');
+    throw new UsageError('--password-file cannot be combined with another password');
   }
   const onProblem = (message: string): void => log.warn({}, message);
-  const labels = { ca: '--client-ca-keys', cert: '--client-cert', key: '--client-key' };
+  const { endpoints, scheme } = settings;
+  const forceTls = settings.forceTls || (clientInsecure && scheme === 'https');
   try {
     return {
-      pem: readTlsFiles({ ca, cert, key }, { labels, onProblem }),
+      tls: loadTls(
+        { endpoints, cacert, cert, key, insecureSkipTlsVerify: clientInsecure },
+        { forceTls, labels: TLS_LABELS, onProblem },
+      ),
       password: passwordFile === undefined ? password : readPasswordFile(passwordFile, { onProblem }),
     };
   } catch (error) {
-    throw new SettingsError(messageOf(error));
+    throw new UsageError(messageOf(error));
   }
 }
 
@@ -79,22 +89,21 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
   return scheme === undefined || node.includes('://') ? node : `${scheme}://${node}`;
 }
 
-function connectStore(settings: Settings, endpoints: readonly string[], { pem, password }: Secrets): Client {
-  const { username, passwordFile, authToken, clientInsecure, scheme } = settings;
-  if (passwordFile !== undefined && username === undefined) throw new SettingsError('--password-file needs --username');
-  const tls = { ...pem, ...(clientInsecure ? { insecureSkipVerify: true } : {}) };
+function connectStore(settings: Settings, endpoints: readonly string[], { tls, password }: Secrets): Client {
+  const { username, passwordFile, authToken, scheme } = settings;
+  if (passwordFile !== undefined && username === undefined) throw new UsageError('--password-file needs --username');
   try {
     return new Client({
       endpoints: endpoints.map((node) => withScheme(node, scheme)),
       author: agentName('confd'),
-      ...(Object.keys(tls).length === 0 ? {} : { tls }),
+      ...(tls && { tls }),
       ...(username === undefined ? {} : { user: username, password: password ?? '' }),
       ...(authToken === undefined ? {} : { token: authToken }),
     });
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     const flag = /endpoint/.test(error.message) ? '--node' : '--client-ca-keys, --client-cert, --client-key';
-    throw new SettingsError(`${flag}: ${error.message}`);
+    throw new UsageError(`${flag}: ${error.message}`);
   }
 }
 
@@ -103,8 +112,7 @@ function connectStore(settings: Settings, endpoints: readonly string[], { pem, p
  * `redis://user:password@host:port/db`, with `rediss:` for TLS.
  */
 export function redisNode(node: string, defaults: RedisOptions): RedisOptions & { label: string } {
-  const refuse = () =>
-    new SettingsError(`--node: ${node} is not the address of a Redis server, such as 10.0.0.1:6379/0`);
+  const refuse = () => new UsageError(`--node: ${node} is not the address of a Redis server, such as 10.0.0.1:6379/0`);
   if (node.startsWith('/')) {
     const [, path = node, db] = /^(.+\.\w+)\/(\d+)$/.exec(node) ?? [];
     return { ...defaults, label: node, path, ...(db === undefined ? {} : { db: Number(db) }) };
@@ -132,7 +140,11 @@ export function redisNode(node: string, defaults: RedisOptions): RedisOptions & 
   } as RedisOptions & { label: string };
 }
 
-async function openRedis(settings: Settings, nodes: readonly string[], { pem, password }: Secrets): Promise<OpenKeys> {
+async function openRedis(
+  settings: Settings,
+  nodes: readonly string[],
+  { tls: pem, password }: Secrets,
+): Promise<OpenKeys> {
   const { username, clientInsecure, scheme, separator, backends } = settings;
   const tls = { ...pemOptions(pem), ...(clientInsecure ? { rejectUnauthorized: false } : {}) };
   const alone = !backends.includes('etcd');
@@ -171,7 +183,7 @@ function withRedisPassword(settings: Settings): Settings {
   return { ...settings, clientKey: undefined, password: password ?? clientKey };
 }
 
-/** Opens the backends. Rejects with a {@link SettingsError}, or with a {@link BackendError} if the SRV lookup fails. */
+/** Opens the backends. Rejects with a {@link UsageError}, or with a {@link BackendError} if the SRV lookup fails. */
 export async function openBackends(
   given: Settings,
   world: BackendWorld,
@@ -181,7 +193,7 @@ export async function openBackends(
   const { backends, srvRecord } = settings;
   const first = backends.find((kind) => kind === 'etcd' || kind === 'redis');
   // Sample data is often rendered on a machine that has no certificates.
-  const secrets = first === undefined ? { pem: {} } : readSecrets(settings, logger);
+  const secrets = first === undefined ? {} : readSecrets(settings, logger);
   const found = srvRecord === undefined || first === undefined ? undefined : await lookUpNodes(srvRecord, world);
   let own: Client | undefined;
   let store: EtcdClient | undefined;

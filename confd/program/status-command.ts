@@ -1,8 +1,9 @@
 /** `roster confd status`: prints the status of a running renderer as a table. */
 import { request } from 'node:http';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import type { StatusReport } from './monitor.ts';
-import { parseListenFlag, readSettings, SettingsError } from './settings.ts';
+import { parseListenFlag, readSettings } from './settings.ts';
 
 const ANSWER_TIMEOUT_MS = 5_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
@@ -76,13 +77,13 @@ export async function runStatus(
     return 0;
   }
   if (settings.listen === undefined) {
-    throw new SettingsError('status needs --listen with the address of the running renderer');
+    throw new UsageError('status needs --listen with the address of the running renderer');
   }
   let report: StatusReport;
   try {
     report = await ask(settings.listen);
   } catch (error) {
-    if (error instanceof SettingsError) throw error;
+    if (error instanceof UsageError) throw error;
     complain(`roster confd: no renderer answers on ${settings.listen}: ${messageOf(error)}\n`);
     return 1;
   }

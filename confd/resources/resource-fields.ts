@@ -2,7 +2,7 @@
 import { constants } from 'node:os';
 import { z } from 'zod';
 import type { Command } from '../../lib/host/command.ts';
-import { parseDurationMs } from './duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { groupId, userId } from './owner.ts';
 
 /** Limit on the number of backups. */
@@ -23,7 +23,7 @@ const laterCommand = command.refine((value) => !hasPlaceholder(value, 'src'), {
   message: '{{src}} is only for check_cmd; use {{dest}}, which has replaced the staged file by then',
 });
 const duration = z.union([z.string(), z.number()]).transform((value, context) => {
-  const ms = parseDurationMs(value);
+  const ms = parseDuration(value, 's');
   if (ms !== undefined && ms > 0) return ms;
   context.addIssue({ code: 'custom', message: 'must be a duration such as "30s", or seconds' });
   return z.NEVER;

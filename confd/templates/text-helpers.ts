@@ -3,6 +3,7 @@
  * never a value.
  */
 import { randomUUID } from 'node:crypto';
+import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { ITEMS_MAX } from '../../lib/go-template/budget.ts';
 import { byteStringToText, bytesToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { basePath, compareText, dirPath, servicePath } from '../../lib/text/go-path.ts';
@@ -122,13 +123,9 @@ function goReplace(text: string, old: string, by: string, count: number): string
   );
 }
 
-const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
-const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False']);
-
 function parseBool(value: unknown): boolean {
-  const text = textArgument('parseBool', value);
-  if (TRUE.has(text)) return true;
-  if (FALSE.has(text)) return false;
+  const parsed = parseGoBoolean(textArgument('parseBool', value));
+  if (parsed !== undefined) return parsed;
   throw new HelperError('parseBool: the text is neither true nor false');
 }
 

@@ -6,7 +6,7 @@ import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
-import { goDurationMs } from '../../core/util/go-duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { type FolderLock, lockFolder } from '../../server/storage/disk/folder-lock.ts';
 import { backupFiles, backupPath } from '../../server/storage/snapshot/backup-folder.ts';
@@ -61,8 +61,7 @@ A data directory of a stopped member is copied with:
 
 function duration(flag: string): (text: string) => number {
   return (text) => {
-    const days = /^(\d+)d$/.exec(text)?.[1];
-    const ms = days === undefined ? goDurationMs(text) : Number(days) * DAY_MS;
+    const ms = parseDuration(text);
     if (ms !== undefined && ms >= EVERY_MS_MIN) return ms;
     throw new CommandError(
       `invalid argument "${text}" for "--${flag}" flag: write a time of at least 1s, such as 6h or 30d`,

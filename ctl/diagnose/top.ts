@@ -1,6 +1,6 @@
 /** top: the current load of each member, from two samples of its status and metrics. Redraws itself on a terminal. */
 import type { Command } from 'commander';
-import { goDurationMs } from '../../core/util/go-duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { tableLines } from '../../core/util/text-table.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -41,7 +41,7 @@ export function addTopCommand(program: Command, context: Context): void {
 }
 
 async function top(context: Context, flags: TopFlags): Promise<void> {
-  const interval = goDurationMs(flags.interval);
+  const interval = parseDuration(flags.interval);
   if (interval === undefined || interval < INTERVAL_MS_MIN) {
     throw new CommandError(`--interval is a duration of at least ${INTERVAL_MS_MIN}ms, such as 2s`, Exit.BAD_ARGUMENTS);
   }

@@ -3,13 +3,13 @@
  * target.
  */
 import type { Command } from 'commander';
+import { splitEndpoints } from '../../lib/flags/connection.ts';
 import type { Client, KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { credentialsOf } from '../credentials.ts';
-import { readTls } from '../globals.ts';
+import { readCredentials, readTls } from '../credentials.ts';
 import { type KeyRange, pagesOf } from '../keys/pages.ts';
 import { textPrefix } from '../v3/key-range.ts';
 import { MARK_PREFIX } from './mark.ts';
@@ -50,11 +50,11 @@ export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 
   }
   const user = flag('User');
   const question = `Password of ${user} (--${side}): `;
-  const tls = readTls({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, `${side}-`);
+  const tls = readTls({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, { prefix: `${side}-` });
   const client = context.clientOf({
-    endpoints: name.split(',').map((endpoint) => endpoint.trim()),
-    tls: Object.keys(tls).length > 0 ? tls : undefined,
-    credentials: await credentialsOf(
+    endpoints: splitEndpoints(name),
+    tls,
+    credentials: await readCredentials(
       context.io,
       { user, password: flag('Password'), passwordFile: flag('PasswordFile') },
       question,

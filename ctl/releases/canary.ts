@@ -4,7 +4,7 @@
  */
 import { takesPart } from '../../client/config/canary.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { goDurationMs } from '../../core/util/go-duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { plural } from '../state/plan.ts';
@@ -30,7 +30,7 @@ export async function holdCanary(
   after: string,
   steps: TrialSteps,
 ): Promise<void> {
-  const quietMs = goDurationMs(after);
+  const quietMs = parseDuration(after);
   if (quietMs === undefined || quietMs <= 0) {
     throw new CommandError(`--everyone-after ${after}: expected a time such as 10m`, Exit.BAD_ARGUMENTS);
   }

@@ -1,7 +1,7 @@
 /** The v2 commands user, role and auth. */
 import type { Command } from 'commander';
 import { type Context, PlainError } from '../context.ts';
-import { userAndPassword } from '../credentials.ts';
+import { readUserAndPassword } from '../credentials.ts';
 import { askSecret } from '../prompt.ts';
 import { Exit2 } from './exit.ts';
 import { type Call2, json, messageOf } from './store.ts';
@@ -77,7 +77,7 @@ async function addUser(context: Context, args: readonly string[]): Promise<void>
   const text = nameOf(args, 'username');
   const name = text.split(':')[0]!;
   if (await exists(context, userPath(name))) throw refusal(`User ${name} already exists`);
-  const { user, password } = await userAndPassword(context.io, text, 'New password: ');
+  const { user, password } = await readUserAndPassword(context.io, text, 'New password: ');
   await call(context, { method: 'PUT', path: userPath(user), body: { user, password } });
   context.print(`User ${user} created`);
 }

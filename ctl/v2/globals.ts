@@ -3,11 +3,11 @@
 import { type Command, Option } from 'commander';
 import { authorshipHeaders } from '../../client/options/authorship.ts';
 import { ownName } from '../../client/own-name.ts';
-import { goDurationMs } from '../../core/util/go-duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { readTlsFiles } from '../../lib/host/credential-files.ts';
 import type { Pem } from '../../lib/host/pem.ts';
 import type { Context } from '../context.ts';
-import { userAndPassword } from '../credentials.ts';
+import { readUserAndPassword } from '../credentials.ts';
 import { discovered } from '../discovery.ts';
 import { expectText } from '../input.ts';
 import { badArguments } from './exit.ts';
@@ -93,12 +93,12 @@ async function storeOf(program: Command, context: Context): Promise<Store2> {
     tls: tlsOf(flags),
     authorship: authorshipHeaders({ author: flags.author ?? ownName(), reason: flags.message?.trim() }, badArguments),
     credentials:
-      flags.username === undefined ? undefined : await userAndPassword(context.io, flags.username, 'Password: '),
+      flags.username === undefined ? undefined : await readUserAndPassword(context.io, flags.username, 'Password: '),
   });
 }
 
 function duration(text: string): number {
-  const ms = goDurationMs(text);
+  const ms = parseDuration(text);
   if (ms !== undefined) return ms;
   throw badArguments(`there is no duration ${JSON.stringify(text)}: 2s, 500ms, 1m30s are some`);
 }

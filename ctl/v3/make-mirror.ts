@@ -3,6 +3,7 @@
  * the destination allows transactions of that size.
  */
 import type { Command } from 'commander';
+import { splitEndpoints } from '../../lib/flags/connection.ts';
 import type { Client, RequestOp } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { rosterError } from '../../core/errors.ts';
@@ -12,8 +13,7 @@ import { EventType, PutRequest } from '../../core/wire/messages.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { onByDefault } from '../arguments.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { credentialsOf } from '../credentials.ts';
-import { readTls } from '../globals.ts';
+import { readCredentials, readTls } from '../credentials.ts';
 import { takesBytes } from '../input.ts';
 import { integer } from './numbers.ts';
 
@@ -61,12 +61,12 @@ async function mirror(context: Context, args: readonly string[], flags: MirrorFl
   if (args.length !== 1) throw new CommandError('make-mirror takes one destination argument', Exit.BAD_ARGUMENTS);
   context.because(`mirrored from ${context.globals.endpoints.join(',')}`);
   const files = { cert: flags.destCert, key: flags.destKey, cacert: flags.destCacert };
-  const tls = readTls(files, 'dest-');
+  const tls = readTls(files, { prefix: 'dest-', forceTls: !flags.destInsecureTransport });
   const login = { user: flags.destUser, password: flags.destPassword, passwordFile: flags.destPasswordFile };
   const destination = context.clientOf({
-    endpoints: args[0]!.split(',').map((endpoint) => endpoint.trim()),
-    tls: Object.keys(tls).length > 0 || !flags.destInsecureTransport ? tls : undefined,
-    credentials: await credentialsOf(context.io, login, 'Destination Password: '),
+    endpoints: splitEndpoints(args[0]!),
+    tls,
+    credentials: await readCredentials(context.io, login, 'Destination Password: '),
   });
   const copied = { keys: 0 };
   const timer = setInterval(() => context.print(String(copied.keys)), REPORT_MS);

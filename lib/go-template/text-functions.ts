@@ -1,5 +1,6 @@
 /** confd's functions for text and lists, with the results of Go's strings, path and strconv packages. */
 import { createHash } from 'node:crypto';
+import { parseGoBoolean } from '../text/go-boolean.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { basePath, dirPath } from '../text/go-path.ts';
 import { runeCount, splitRunes, toLower, toUpper } from '../text/runes.ts';
@@ -54,13 +55,8 @@ function atoi(text: ByteString): bigint {
   return value;
 }
 
-const BOOLEANS = new Map<ByteString, boolean>([
-  ...['1', 't', 'T', 'TRUE', 'true', 'True'].map((text) => [text, true] as const),
-  ...['0', 'f', 'F', 'FALSE', 'false', 'False'].map((text) => [text, false] as const),
-]);
-
 function parseBool(text: ByteString): boolean {
-  const value = BOOLEANS.get(text);
+  const value = parseGoBoolean(text);
   if (value === undefined) throw new GoCallError('the text is neither true nor false');
   return value;
 }

@@ -1,6 +1,9 @@
 /** Delays and backoff that an AbortSignal can end early. */
 import { setMaxListeners } from 'node:events';
 
+/** About 25 days. `setTimeout` fires at once for a longer delay. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 /** Exponential backoff, with jitter so that a fleet of clients does not return at the same moment. */
 export class Backoff {
   readonly #firstMs: number;
@@ -59,7 +62,11 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
       forget();
       resolve();
     };
-    const timer = setTimeout(done, ms);
+    let timer: NodeJS.Timeout;
+    const wait = (leftMs: number): void => {
+      timer = leftMs > TIMER_MS_MAX ? setTimeout(wait, TIMER_MS_MAX, leftMs - TIMER_MS_MAX) : setTimeout(done, leftMs);
+    };
+    wait(ms);
     const forget = onAbort(signal, done);
   });
 }

@@ -4,7 +4,7 @@ import { fullName } from '../desired.ts';
 import { serviceOf } from '../files/defined-service.ts';
 import { DefinitionError, readService } from '../files/definition.ts';
 import type { CheckDefinition } from '../health/definition.ts';
-import { durationMs } from '../metadata/duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Service } from '../service.ts';
 import type { SourceContext } from '../source.ts';
 import { Refusal } from './refusal.ts';
@@ -41,7 +41,7 @@ const options = z.object({
   keep: z.boolean({ error: 'keep: expected true or false' }).default(false),
   deregister_after: z
     .string({ error: 'deregister_after: expected a text like "5m"' })
-    .transform(durationMs)
+    .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
     .refine((ms) => ms >= 1_000 && ms <= 86_400_000, {
       error: 'deregister_after: expected one second to one day, like "5m"',
     })

@@ -1,11 +1,10 @@
 /** Shared by the commands: the environment that callers and tests can replace, and usage errors. */
 import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import type { ServiceChange } from '../service.ts';
 
 export { UsageError } from '../../core/util/usage-error.ts';
-
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The environment of a command. Every part is optional. */
 export interface CliContext {

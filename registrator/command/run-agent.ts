@@ -3,6 +3,7 @@
  * `--dry-run`.
  */
 import { type Command, Option } from 'commander';
+import type { Environment } from '../../lib/flags/environment.ts';
 import { RosterError } from '../../core/errors.ts';
 import { EngineError } from '../../lib/host/docker/engine.ts';
 import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
@@ -17,7 +18,7 @@ import { previewWrites } from '../operate/preview.ts';
 import { entriesOf, faultReporter } from '../write/entries.ts';
 import { refusalText } from '../write/refusal.ts';
 import { type ApiFlags, addApiFlags, sourcesOfApi } from './api-flags.ts';
-import { type CliContext, type Environment, makeLog, UsageError } from './context.ts';
+import { type CliContext, makeLog, UsageError } from './context.ts';
 import { CountingLog, folderFault, withheld } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './open-registry.ts';
 import { openServers } from './open-servers.ts';

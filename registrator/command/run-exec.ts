@@ -1,8 +1,9 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import type { Command } from 'commander';
+import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
 import { type ExecOptions, runExec } from '../exec/exec.ts';
-import { type CliContext, type Environment, makeLog } from './context.ts';
+import { type CliContext, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { type StoreFlags, storeSettings } from './store-flags.ts';

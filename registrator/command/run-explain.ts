@@ -1,5 +1,6 @@
 /** `roster registrator explain CONTAINER`: inspects the container once and applies the agent's flags to it. */
 
+import type { Environment } from '../../lib/flags/environment.ts';
 import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
 import { containerOptions } from '../agent.ts';
 import { networkPeer } from '../docker/reach.ts';
@@ -9,7 +10,7 @@ import { guardedResolver } from '../health/forbidden.ts';
 import { Heartbeats } from '../health/heartbeats.ts';
 import { explainContainer } from '../operate/explain.ts';
 import { liveStates } from '../operate/live.ts';
-import { type CliContext, type Environment, UsageError } from './context.ts';
+import { type CliContext, UsageError } from './context.ts';
 import { type AgentFlags, agentOptions } from './run-agent.ts';
 import { untilSignal } from './stop-signals.ts';
 

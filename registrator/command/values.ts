@@ -4,7 +4,7 @@ import { InvalidArgumentError } from 'commander';
 import { isInstanceAddress, normalPrefix } from '../../client/discovery/instance.ts';
 import { parseTcpAddress, type TcpAddress } from '../../lib/http/address.ts';
 import type { StopPolicy } from '../agent.ts';
-import { durationMs } from '../metadata/duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
 
 export function wholeNumber(min: number, max: number): (text: string) => number {
@@ -26,8 +26,8 @@ export function percentage(text: string): number {
 
 /** Parses milliseconds, as a number or as a text like `2s`. */
 export function duration(text: string): number {
-  const ms = durationMs(text);
-  if (ms <= 3_600_000) return ms;
+  const ms = parseDuration(text, 'ms');
+  if (ms !== undefined && ms <= 3_600_000) return ms;
   throw new InvalidArgumentError('Expected milliseconds or a time like "500ms" or "10s", at most one hour.');
 }
 
@@ -35,8 +35,8 @@ export function duration(text: string): number {
 export function stopPolicy(text: string): StopPolicy {
   if (text === 'release' || text === 'keep') return { kind: text };
   const time = /^drain:(.+)$/.exec(text)?.[1] ?? '';
-  const ms = /^\d+$/.test(time) ? Number(time) * 1_000 : durationMs(time || 'none');
-  if (ms <= 3_600_000) return { kind: 'drain', ms };
+  const ms = parseDuration(time, 's');
+  if (ms !== undefined && ms <= 3_600_000) return { kind: 'drain', ms };
   throw new InvalidArgumentError('Expected release, keep, or drain: with a time of at most one hour, like "drain:5s".');
 }
 

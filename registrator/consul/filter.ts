@@ -4,7 +4,7 @@
  */
 import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../lib/go-template/pattern.ts';
 import { type Comparison, type Expression, FilterError, type Operator, parseFilter } from './filter-syntax.ts';
-import { goBoolean } from './go-boolean.ts';
+import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 
 /** The type of a field. */
 export type Field = 'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: Fields } | Fields;
@@ -171,7 +171,7 @@ function coerced(value: string, type: 'int' | 'bool', selector: string): number 
       `Failed to coerce value ${quoted} for selector "${selector}": strconv.${parser}: parsing ${quoted}: ${reason}`,
     );
   };
-  if (type === 'bool') return goBoolean(value) ?? refuse('ParseBool', 'invalid syntax');
+  if (type === 'bool') return parseGoBoolean(value) ?? refuse('ParseBool', 'invalid syntax');
   const [, sign, digits] = /^([+-]?)(0[xX][\da-fA-F]+|\d+)$/.exec(value) ?? [];
   if (digits === undefined) return refuse('ParseInt', 'invalid syntax');
   const number = BigInt(digits);

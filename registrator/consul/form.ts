@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { Refusal } from '../api/refusal.ts';
 import { definedService, type RegistrationForm } from '../api/registration.ts';
 import { NO_PORT } from '../files/definition.ts';
-import { durationMs } from '../metadata/duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { defaultId, PROTOCOLS } from '../service.ts';
 
 export const CONSUL_STATUSES = ['passing', 'warning', 'critical'] as const;
@@ -215,8 +215,8 @@ function placeOf(target: string | null | undefined): { ip: string; port: number 
 /** Consul waits for at least one minute. */
 function deregisterAfter(after: string | null | undefined): number | undefined {
   if (!after) return undefined;
-  const ms = durationMs(after);
-  if (Number.isNaN(ms)) throw new Refusal(400, `DeregisterCriticalServiceAfter: "${after}" is not a time like "90m"`);
+  const ms = parseDuration(after, 'ms');
+  if (ms === undefined) throw new Refusal(400, `DeregisterCriticalServiceAfter: "${after}" is not a time like "90m"`);
   return Math.max(ms, 60_000);
 }
 

@@ -1,10 +1,10 @@
 /** Reads the parameters that the requests of Consul's API have in common. Errors have Consul's texts. */
 import type { Context } from 'hono';
-import { goDurationMs } from '../../core/util/go-duration.ts';
+import { parseGoDuration } from '../../lib/flags/duration.ts';
 import { Refusal } from '../api/refusal.ts';
 import { compileFilter, type Fields } from './filter.ts';
 import { FilterError } from './filter-syntax.ts';
-import { goBoolean } from './go-boolean.ts';
+import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { DATACENTER } from './views.ts';
 
 /** How long a blocking query waits by default, and at most. */
@@ -23,7 +23,7 @@ export interface Blocking {
 /** @throws Refusal */
 export function readBlocking({ req }: Context): Blocking {
   const { index = '', wait = '' } = req.query();
-  const waitMs = wait === '' ? WAIT_DEFAULT_MS : goDurationMs(wait.replace(/^[+-]/, ''));
+  const waitMs = wait === '' ? WAIT_DEFAULT_MS : parseGoDuration(wait.replace(/^[+-]/, ''));
   if (waitMs === undefined) throw new Refusal(400, 'Invalid wait time');
   if (!/^\d*$/.test(index) || BigInt(index) >= INDEX_LIMIT) throw new Refusal(400, 'Invalid index');
   const limitMs = wait.startsWith('-') || waitMs === 0 ? WAIT_DEFAULT_MS : Math.min(waitMs, WAIT_MAX_MS);
@@ -51,7 +51,7 @@ function isGiven(value: string | undefined): boolean {
 export function readFlag({ req }: Context, name: string): boolean {
   const value = req.query(name);
   if (value === undefined) return false;
-  const flag = value === '' ? true : goBoolean(value);
+  const flag = value === '' ? true : parseGoBoolean(value);
   if (flag === undefined) throw new Refusal(400, `Invalid value for ?${name}`);
   return flag;
 }

@@ -9,7 +9,7 @@ import { isInstanceAddress } from '../../client/discovery/instance.ts';
 import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import { withPort } from '../address/tagged.ts';
 import { parseStatuses } from '../health/statuses.ts';
-import { durationMs } from '../metadata/duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { splitList } from '../metadata/settings.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
 import { PROTOCOLS } from '../service.ts';
@@ -56,7 +56,7 @@ const TTL_MAX_DAYS = 35;
 const duration = (minMs: number, maxMs = HOUR_MS, max = 'one hour') =>
   z
     .union([z.number(), z.string()], { error: 'expected a text like "500ms", "2s", "1m30s"' })
-    .transform(durationMs)
+    .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
     .refine((ms) => ms >= minMs && ms <= maxMs, {
       error: `expected ${minMs} milliseconds to ${max}, like "500ms", "2s" or "1m"; a number alone means milliseconds`,
     });

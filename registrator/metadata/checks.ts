@@ -11,7 +11,7 @@ import {
   timedCheck,
 } from '../health/definition.ts';
 import { parseStatuses, type StatusRanges } from '../health/statuses.ts';
-import { durationMs } from './duration.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { SettingError } from './naming.ts';
 import { isOn, type Settings } from './settings.ts';
 
@@ -69,8 +69,8 @@ export function settingChecks(
 function duration(settings: Settings, key: string, minMs: number): number | undefined {
   const setting = settings.get(`check_${key}`);
   if (setting === undefined || setting.value === '') return undefined;
-  const ms = durationMs(setting.value);
-  if (ms >= minMs && ms <= 86_400_000) return ms;
+  const ms = parseDuration(setting.value, 'ms');
+  if (ms !== undefined && ms >= minMs && ms <= 86_400_000) return ms;
   throw new SettingError(
     `${setting.source}: expected ${minMs} milliseconds to one day, like "10s", not "${setting.value}"`,
   );

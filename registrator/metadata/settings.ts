@@ -2,6 +2,7 @@
  * Reads the settings of a container for one of its ports: gliderlabs/registrator's SERVICE_* variables and labels, and
  * Roster's own `roster.*` labels.
  */
+import { parseBoolean } from '../../lib/flags/boolean.ts';
 import { PROTOCOLS, type Protocol } from '../service.ts';
 import { trimmed } from './text.ts';
 
@@ -91,7 +92,7 @@ function parseName(name: string): ParsedName | undefined {
  * else is on. Registrator differs: any text in SERVICE_IGNORE, even `false`, ignores the port.
  */
 export function isOn(text: string | undefined): boolean {
-  return text !== undefined && !['', 'false', '0', 'no', 'off', 'f', 'n'].includes(text.trim().toLowerCase());
+  return text !== undefined && text.trim() !== '' && parseBoolean(text) !== false;
 }
 
 /** Splits a comma-separated list; `\,` is a comma inside an item. Items are trimmed, and empty ones dropped. */

@@ -1,6 +1,6 @@
 /** Translates the names that --cipher-suites accepts (Go's, which are IANA's) to OpenSSL's. */
 import { getCiphers } from 'node:tls';
-import { UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 /** The TLS 1.2 suites of Go's crypto/tls.CipherSuites and InsecureCipherSuites. */
 const openSslNames: Readonly<Record<string, string>> = {

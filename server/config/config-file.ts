@@ -5,7 +5,7 @@
 import { similarNames } from '../../core/util/similar-names.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { parseYaml, type YamlDocument } from '../../lib/formats/yaml.ts';
-import { UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 export interface FileSetting {
   /** Name of the flag. */

@@ -2,8 +2,9 @@
  * Flags that find the founding members of a cluster through SRV records or a discovery service, instead of
  * --initial-cluster. They have etcd's names and defaults.
  */
-import { type FlagTable, type FlagValues, UsageError } from './flag-table.ts';
-import { duration, flag, list, literal, text } from './values.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
+import { duration, flag, list, literal, text } from '../../lib/flags/values.ts';
 
 /** Used by every command that looks up SRV records: members, gateway and proxy. */
 export const srvFlags = {

@@ -3,7 +3,7 @@
  * EnvironmentFile does. Also accepts `export` before a name, because shells read these files too. Does not expand
  * variables.
  */
-import { UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 export interface FileVariable {
   readonly name: string;

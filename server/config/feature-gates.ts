@@ -1,7 +1,8 @@
 /** etcd's --feature-gates: the known names, and the parser for `A=true,B=false`. The gates take effect elsewhere. */
 import { similarNames } from '../../core/util/similar-names.ts';
-import { type Flag, UsageError } from './flag-table.ts';
-import { flag } from './values.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { Flag } from '../../lib/flags/table.ts';
+import { flag } from '../../lib/flags/values.ts';
 
 export interface FeatureGate {
   readonly stage: 'ALPHA' | 'BETA';

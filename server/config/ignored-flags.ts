@@ -2,8 +2,9 @@
  * Flags of etcd that have no effect in Roster, because there is nothing to configure. They are accepted with etcd's
  * values, so that unit files and charts keep working. The log names those that were given.
  */
-import { type Flag, type FlagTable, UsageError } from './flag-table.ts';
-import { choice, duration, flag, text, whole } from './values.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { Flag, FlagTable } from '../../lib/flags/table.ts';
+import { choice, duration, flag, text, whole } from '../../lib/flags/values.ts';
 
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 const MINUTE_MS = 60_000;

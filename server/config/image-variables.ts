@@ -3,7 +3,7 @@
  * to no flag.
  */
 import { readFileSync } from 'node:fs';
-import { UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 const PASSWORD = 'ETCD_ROOT_PASSWORD';
 const PASSWORD_FILE = `${PASSWORD}_FILE`;

@@ -2,9 +2,9 @@
  * Parses --initial-cluster, the members at the first start, and checks that this member is one of them. As in etcd, it
  * is used only while the data directory is empty; afterwards the directory holds the members.
  */
-import { UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { memberId } from './identity.ts';
-import { checkUrl } from './values.ts';
+import { checkUrl } from '../../lib/flags/values.ts';
 
 export interface InitialMember {
   /** The ID that the member has in a new cluster. */

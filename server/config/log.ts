@@ -2,7 +2,8 @@
 import { openSync } from 'node:fs';
 import pino, { type Logger } from 'pino';
 import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
-import { type Flag, UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { Flag } from '../../lib/flags/table.ts';
 
 export type { Logger };
 

@@ -2,8 +2,9 @@
  * Names of etcd's flags in older versions (2.x to 3.6), with their current equivalents. Flags without an equivalent are
  * refused with a reason. The current flags are in serve-flags.ts.
  */
-import { type ArgumentKind, UsageError } from './flag-table.ts';
-import { flag } from './values.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { ArgumentKind } from '../../lib/flags/table.ts';
+import { flag } from '../../lib/flags/values.ts';
 
 export interface OlderFlag extends ArgumentKind {
   /** The current form, for the log and the help. */

@@ -1,6 +1,6 @@
 /** --auto-compaction-mode and --auto-compaction-retention, read as etcd reads them (embed.parseCompactionRetention). */
-import { UsageError } from './flag-table.ts';
-import { parseDurationMs } from './values.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { parseSignedDuration } from '../../lib/flags/values.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -25,7 +25,7 @@ export function parseRetention(mode: 'periodic' | 'revision', text: string): Ret
 
 function durationOf(text: string): number {
   try {
-    const ms = parseDurationMs(text);
+    const ms = parseSignedDuration(text);
     if (ms >= 0) return ms;
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;

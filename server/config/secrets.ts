@@ -1,5 +1,5 @@
 /** Hides passwords in settings that other people see: on screens, in tickets, and at /debug/vars without a login. */
-import type { ArgumentKind } from './flag-table.ts';
+import type { ArgumentKind } from '../../lib/flags/table.ts';
 import { olderFlags } from './older-flags.ts';
 import { serveFlags } from './serve-flags.ts';
 

@@ -1,5 +1,6 @@
 /** `roster serve --help`: describes all flags, in etcd's groups. */
-import { describeFlag, type FlagTable, VALUES_HELP, wrapped } from './flag-table.ts';
+import { describeFlag, VALUES_HELP, wrapped } from '../../lib/flags/help.ts';
+import type { FlagTable } from '../../lib/flags/table.ts';
 import { ignoredFlags } from './ignored-flags.ts';
 import { olderFlags } from './older-flags.ts';
 import { serveFlags } from './serve-flags.ts';

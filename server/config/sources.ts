@@ -7,20 +7,18 @@ import { readFileSync } from 'node:fs';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { type Environment, environmentName } from '../../lib/flags/environment.ts';
 import {
   type ArgumentKind,
-  environmentName,
   type FlagTable,
   type FlagValues,
   initialValues,
   parseValue,
   readArguments,
   suggestion,
-  UsageError,
-} from './flag-table.ts';
+} from '../../lib/flags/table.ts';
 import type { OlderFlag } from './older-flags.ts';
-
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** All known names, in the order in which they are looked up. */
 export interface FlagNames<Table extends FlagTable> {
@@ -195,11 +193,11 @@ class Reader<Table extends FlagTable> {
   }
 
   #warnOfUnknown(variables: Iterable<string>, where: (variable: string) => string): void {
-    const known = new Set([...this.#allNames(), ...Object.keys(FILES)].map(environmentName));
+    const known = new Set([...this.#allNames(), ...Object.keys(FILES)].map((name) => environmentName(name)));
     for (const variable of this.#names.variables) known.add(variable);
     for (const variable of variables) {
       if (!variable.startsWith('ETCD_') || known.has(variable)) continue;
-      const names = this.#suggestions().map(environmentName);
+      const names = this.#suggestions().map((name) => environmentName(name));
       this.#warnings.push(`unrecognized ${where(variable)} ${variable}${suggestion(variable, names, '')}`);
     }
   }

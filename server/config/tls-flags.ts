@@ -4,9 +4,10 @@
  */
 
 import { openSslCiphers } from './cipher-suites.ts';
-import { type FlagTable, type FlagValues, UsageError } from './flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
 import { isSecureUrl } from './socket-address.ts';
-import { choice, flag, list, text, whole } from './values.ts';
+import { choice, flag, list, text, whole } from '../../lib/flags/values.ts';
 
 const VALIDITY_YEARS_MAX = 100;
 

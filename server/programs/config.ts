@@ -3,10 +3,12 @@
  * each flag and where it comes from. Starts and creates nothing.
  */
 import { readAuthToken } from '../api/security/auth-token.ts';
-import { type Flag, UsageError, valueText } from '../config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { valueText } from '../../lib/flags/help.ts';
+import type { Flag } from '../../lib/flags/table.ts';
 import { shownValue } from '../config/secrets.ts';
 import { readServeConfiguration, type ServeConfiguration, serveFlags } from '../config/serve-flags.ts';
-import type { Environment } from '../config/sources.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
 
 const HELP = `usage: roster config check [flags]
 

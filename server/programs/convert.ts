@@ -2,8 +2,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { describeFlags, type FlagTable, parseFlags, splitOperands, UsageError } from '../config/flag-table.ts';
-import { flag, list, text } from '../config/values.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { describeFlags } from '../../lib/flags/help.ts';
+import { type FlagTable, parseFlags, splitOperands } from '../../lib/flags/table.ts';
+import { flag, list, text } from '../../lib/flags/values.ts';
 import { MARKER } from '../storage/disk/marker.ts';
 import type { Built } from '../storage/etcd/build.ts';
 import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-over.ts';

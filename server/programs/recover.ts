@@ -5,9 +5,11 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { describeFlags, type FlagTable, parseFlags, UsageError } from '../config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { describeFlags } from '../../lib/flags/help.ts';
+import { type FlagTable, parseFlags } from '../../lib/flags/table.ts';
 import { createLogger } from '../config/log.ts';
-import { flag, literal } from '../config/values.ts';
+import { flag, literal } from '../../lib/flags/values.ts';
 import { openStorage } from '../member/start/open-storage.ts';
 import { calledBack } from '../storage/disk/called-back.ts';
 import { MARKER } from '../storage/disk/marker.ts';

@@ -129,6 +129,10 @@ describe('roster confd', { timeout: 60_000 }, () => {
       ];
       expect(await confd(['-onetime', '-node', endpoint, ...shown])).toMatchObject({ code: 0 });
       expect(content()).toBe('');
+      const unverified = ['-onetime', '-node', endpoint, ...shown.slice(0, 4)];
+      expect(await confd(unverified, { environment: { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'yes' } })).toMatchObject({
+        code: 0,
+      });
       expect((await confd(['-onetime', '-node', endpoint, '-client-insecure'])).code).toBe(1);
     } finally {
       await store.stop();

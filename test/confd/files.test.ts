@@ -4,13 +4,13 @@ import { lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFil
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
-import { readSettings, SettingsError } from '../../confd/program/settings.ts';
+import { readSettings } from '../../confd/program/settings.ts';
 import { usage } from '../../confd/program/settings-table.ts';
 import { Slots } from '../../confd/render/slots.ts';
 import { loadResources } from '../../confd/resources/conf-folder.ts';
-import { parseDurationMs, parseWait } from '../../confd/resources/duration.ts';
 import { parseResources, ResourceError } from '../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../confd/targets/diff.ts';
 import { STALE_STAGE_MS, StaleStages } from '../../confd/targets/stale-stages.ts';
@@ -643,16 +643,16 @@ describe('settings', () => {
   it.each([
     [['--nosuch'], 'unknown flag --nosuch'],
     [['extra'], 'unexpected argument "extra"'],
-    [['--interval'], '--interval needs a value: SECONDS'],
-    [['--interval', '0'], '--interval: "0" is not a number of seconds above 0'],
-    [['--wait', '5s:1s'], '--wait: "5s:1s" is not a delay'],
-    [['--watch=perhaps'], '--watch: "perhaps" is neither true nor false'],
+    [['--interval'], '--interval needs a value: interval for polling'],
+    [['--interval', '0'], '"0" for flag --interval: must be above 0'],
+    [['--wait', '5s:1s'], '"5s:1s" for flag --wait: must be a delay'],
+    [['--watch=perhaps'], '"perhaps" for flag --watch: must be true or false'],
     [['--backend', 'consul'], '--backend: "consul" is not supported'],
-    [['--log-level', 'loud'], '--log-level: "loud" is not one of'],
-    [['--prefix-mode', 'x'], '--prefix-mode: "x" is not replace or join'],
+    [['--log-level', 'loud'], '"loud" for flag --log-level: must be one of'],
+    [['--prefix-mode', 'x'], '"x" for flag --prefix-mode: must be one of replace, join'],
     [['--config-file', '/no/such.toml'], '/no/such.toml: ENOENT'],
   ])('refuse %j', async (argv, message) => {
-    await expect(read(argv)).rejects.toThrow(SettingsError);
+    await expect(read(argv)).rejects.toThrow(UsageError);
     await expect(read(argv)).rejects.toThrow(message);
   });
 
@@ -670,15 +670,6 @@ describe('settings', () => {
 });
 
 describe('utilities', () => {
-  it('parse durations and waits', () => {
-    expect(['300ms', '1m30s', '5', 5, '1.5s', '2h'].map(parseDurationMs)).toEqual([
-      300, 90_000, 5_000, 5_000, 1_500, 7_200_000,
-    ]);
-    expect(['', 's', '-1s', '1 s', 'x', -1].map(parseDurationMs)).toEqual(Array(6).fill(undefined));
-    expect(parseWait('200ms:1s')).toEqual({ minMs: 200, maxMs: 1_000 });
-    expect(parseWait('1s:2s:3s')).toBeUndefined();
-  });
-
   it('run at most as many tasks as there are slots', async () => {
     const slots = new Slots(2);
     let running = 0;

@@ -136,7 +136,7 @@ describe('--publish', () => {
     const complain = (text: string) => void complaints.push(text);
     const options = { environment: {}, complain };
     expect(await runConfd(['-publish', 'all'], new AbortController().signal, options)).toBe(2);
-    expect(complaints.join()).toContain('--publish: "all" is not none, state or output');
+    expect(complaints.join()).toContain('"all" for flag --publish: must be one of none, state, output');
   });
 
   it('publishes again after its lease is lost', async () => {

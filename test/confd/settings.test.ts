@@ -2,7 +2,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { readSettings, SettingsError } from '../../confd/program/settings.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { readSettings } from '../../confd/program/settings.ts';
 
 describe("confd's command line", () => {
   let folder: string;
@@ -42,7 +43,7 @@ describe("confd's command line", () => {
     for (const flags of [['--publish', 'output'], ['--publish=output']]) {
       expect(await read(flags)).toMatchObject({ publish: 'output' });
     }
-    await expect(read(['--publish='])).rejects.toThrow('is not none, state or output');
+    await expect(read(['--publish='])).rejects.toThrow('must be one of none, state, output');
   });
 
   it('warns about flags that have no effect', async () => {
@@ -152,12 +153,12 @@ table = ""
     [['-backend', 'mysql'], '"mysql" is not a backend; use one of etcdv3, etcd, redis, file, env'],
     [['-backend', 'etcd,etcdv3'], '--backend: the same backend is given twice'],
     [['-backend', 'file'], '--backend file needs --file'],
-    [['--watch', 'vault', '--node', 'x'], 'the backend: "vault" is not supported'],
+    [['--watch', 'vault', '--node', 'x'], '--backend: "vault" is not supported'],
     [['etcd', 'redis'], 'unexpected argument "redis"'],
-    [['-scheme', 'ftp'], '--scheme: "ftp" is not http or https'],
+    [['-scheme', 'ftp'], '"ftp" for flag --scheme: must be one of http, https'],
     [['-intervall', '5'], 'unknown flag --intervall: did you mean --interval?'],
   ])('refuses %j and says why', async (argv, message) => {
-    await expect(read(argv)).rejects.toThrow(SettingsError);
+    await expect(read(argv)).rejects.toThrow(UsageError);
     await expect(read(argv)).rejects.toThrow(message);
   });
 });

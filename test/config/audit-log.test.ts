@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { AuditLog, WAITING_MAX } from '../../server/config/audit-log.ts';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'roster-audit-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { serveFlags } from '../../server/config/serve-flags.ts';
 import { runConfigCommand } from '../../server/programs/config.ts';
 

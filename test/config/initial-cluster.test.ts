@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { memberId } from '../../server/config/identity.ts';
 import { initialMembers, parseInitialCluster } from '../../server/config/initial-cluster.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';

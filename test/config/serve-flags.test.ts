@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { describeFlags, environmentName, UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { environmentName } from '../../lib/flags/environment.ts';
+import { describeFlags } from '../../lib/flags/help.ts';
 import { readServeConfiguration, readServeFlags, serveFlags } from '../../server/config/serve-flags.ts';
 
 const read = (args: string[], environment: Record<string, string> = {}) => readServeFlags(args, environment);
@@ -36,7 +38,7 @@ describe('readServeFlags()', () => {
   it("accepts boolean flags without a value, and Go's spellings of true and false", () => {
     expect(read(['--client-cert-auth', '--trusted-ca-file', 'ca.pem'])['client-cert-auth']).toBe(true);
     expect(read(['--enable-grpc-gateway=F'])['enable-grpc-gateway']).toBe(false);
-    expect(() => read(['--client-cert-auth=yes'])).toThrow(/true or false/);
+    expect(() => read(['--client-cert-auth=maybe'])).toThrow(/true or false/);
   });
 
   it('prefers flags to the environment and the environment to defaults', () => {

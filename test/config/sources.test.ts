@@ -2,7 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { environmentName, UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { environmentName } from '../../lib/flags/environment.ts';
 import { ignoredFlags } from '../../server/config/ignored-flags.ts';
 import { olderFlags, refusedFlags } from '../../server/config/older-flags.ts';
 import { readServeConfiguration, serveFlags } from '../../server/config/serve-flags.ts';
@@ -264,7 +265,7 @@ describe('flags of other etcd versions', () => {
     const tables = [serveFlags, ignoredFlags, olderFlags, refusedFlags];
     const names = tables.flatMap((table) => Object.keys(table));
     expect(names.filter((name, i) => names.indexOf(name) !== i)).toEqual([]);
-    expect(new Set(names.map(environmentName)).size).toBe(names.length);
+    expect(new Set(names.map((name) => environmentName(name))).size).toBe(names.length);
   });
 
   it('translates every older name to a flag that exists', () => {

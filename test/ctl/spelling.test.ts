@@ -6,7 +6,7 @@ import { named } from '../../ctl/arguments.ts';
 import { Context, type Io } from '../../ctl/context.ts';
 import { chosen } from '../../ctl/generation.ts';
 import { globalOptions } from '../../ctl/globals.ts';
-import { argify, goQuote, goUnquote, parseBoolean, parseUnsigned } from '../../ctl/go-text.ts';
+import { argify, goQuote, goUnquote, parseUnsigned } from '../../ctl/go-text.ts';
 import { ProgressBar } from '../../ctl/output/progress-bar.ts';
 import { addGlobals2 } from '../../ctl/v2/globals.ts';
 import { Pace, Results } from '../../ctl/v3/load.ts';
@@ -38,10 +38,7 @@ describe('strings and numbers of Go', () => {
     expect(argify('')).toEqual([]);
   });
 
-  it('parses booleans and unsigned numbers as Go does', () => {
-    expect(['1', 't', 'TRUE', 'True'].map(parseBoolean)).toEqual([true, true, true, true]);
-    expect(['0', 'f', 'False'].map(parseBoolean)).toEqual([false, false, false]);
-    expect(['yes', '', 'tRUE'].map(parseBoolean)).toEqual([undefined, undefined, undefined]);
+  it('parses unsigned numbers as Go does', () => {
     expect(parseUnsigned('ffffffffffffffff', 16)).toBe(2n ** 64n - 1n);
     expect(parseUnsigned('10000000000000000', 16)).toHaveProperty('complaint');
     expect(parseUnsigned('-1')).toHaveProperty('complaint');

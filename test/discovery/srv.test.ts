@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { RosterError } from '../../core/errors.ts';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { Dns, SRV_RECORDS_MAX } from '../../server/member/discovery/dns.ts';
 import { endpointsBySrv, membersBySrv } from '../../server/member/discovery/srv.ts';
 import { type RunningDns, startDns } from '../support/dns.ts';

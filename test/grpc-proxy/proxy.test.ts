@@ -8,7 +8,7 @@ import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import { AUTHOR_HEADER, ChangesRequest, REASON_HEADER } from '../../core/wire/history.ts';
 import * as m from '../../core/wire/messages.ts';
 import { SCHEMAS_PREFIX } from '../../model/schemas/schema.ts';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { readProxyFlags } from '../../server/programs/grpc-proxy/flags.ts';
 import { Registration } from '../../server/programs/grpc-proxy/registration.ts';
 import { Upstream } from '../../server/transport/upstream/upstream.ts';

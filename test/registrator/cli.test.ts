@@ -58,7 +58,7 @@ describe('wrong usage', () => {
       text += part;
     };
     expect(await runRegistrator([], { env: { ETCDCTL_ENDPOINTS: ' , ' }, writeError })).toBe(2);
-    expect(text).toBe('error: ETCDCTL_ENDPOINTS: Expected at least one host:port.\n');
+    expect(text).toBe('error: ETCDCTL_ENDPOINTS: expected at least one host:port\n');
   });
 
   it('--help exits with status 0', async () => {

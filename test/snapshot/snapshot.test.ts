@@ -7,7 +7,7 @@ import { RosterError } from '../../core/errors.ts';
 import { revisionKey } from '../../core/mvcc/revision.ts';
 import { AUTHOR_HEADER } from '../../core/wire/history.ts';
 import * as m from '../../core/wire/messages.ts';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { clusterId, memberId } from '../../server/config/identity.ts';
 import type { Storage } from '../../server/member/start/open-storage.ts';
 import { runSnapshotCommand } from '../../server/programs/snapshot/snapshot.ts';

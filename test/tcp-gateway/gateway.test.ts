@@ -4,7 +4,8 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { Readable } from 'node:stream';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
-import { parseFlags, UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { parseFlags } from '../../lib/flags/table.ts';
 import { createLogger } from '../../server/config/log.ts';
 import { startGateway } from '../../server/programs/tcp-gateway/command.ts';
 import { gatewayFlags } from '../../server/programs/tcp-gateway/flags.ts';

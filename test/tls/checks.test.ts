@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { openSslCiphers } from '../../server/config/cipher-suites.ts';
-import { UsageError } from '../../server/config/flag-table.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { addressRejection, LOOKUP_TIMEOUT_MS, NAMES_LOOKED_UP_MAX } from '../../server/transport/tls/address-check.ts';
 import { der, derTime, elements, readElement, readTime, Tag } from '../../server/transport/tls/der.ts';

@@ -5,7 +5,7 @@ import { Refusal } from '../../api/refusal.ts';
 import type { Registrations } from '../../api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import type { Fields } from '../filter.ts';
-import { goBoolean } from '../go-boolean.ts';
+import { parseGoBoolean } from '../../../lib/text/go-boolean.ts';
 import { readFilter } from '../query.ts';
 import type { Waits } from '../waits.ts';
 import type { HostChecks } from './host-checks.ts';
@@ -35,7 +35,7 @@ export function readReason({ req }: Context): string {
 export function readSwitch({ req }: Context): boolean {
   const text = req.query('enable');
   if (text === undefined) throw new Refusal(400, 'Missing value for enable');
-  const value = goBoolean(text);
+  const value = parseGoBoolean(text);
   if (value === undefined) throw new Refusal(400, `Invalid value for enable: ${JSON.stringify(text)}`);
   return value;
 }

@@ -1,7 +1,7 @@
 /** A session of Consul's API, which can hold locks: its request, its value in the store, and its JSON. */
 import { z } from 'zod';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import { goDurationMs } from '../../../core/util/go-duration.ts';
+import { parseGoDuration } from '../../../lib/flags/duration.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { plainFields } from '../form.ts';
@@ -25,7 +25,7 @@ const stored = z.object({
   lockDelayNs: z.number().nonnegative().transform(capLockDelay),
   behavior: z.enum(['release', 'delete']),
   /** A Go duration; empty if the session lives as long as its agent. */
-  ttl: z.string().refine((ttl) => ttl === '' || goDurationMs(ttl) !== undefined),
+  ttl: z.string().refine((ttl) => ttl === '' || parseGoDuration(ttl) !== undefined),
   checks: z.array(z.string()),
   /** The caller that created the session; empty if it was anonymous. Agents of 0.2.0 do not record it. */
   owner: z.string().optional(),
@@ -79,7 +79,7 @@ export function sessionOf(body: unknown, id: string, node: string): NewSession {
 
 /** The milliseconds of a TTL; undefined if the session has none. */
 export function ttlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
-  return ttl === '' ? undefined : goDurationMs(ttl);
+  return ttl === '' ? undefined : parseGoDuration(ttl);
 }
 
 export function sessionView({ id, name, node, lockDelayNs, behavior, ttl, checks, created }: Session): object {
@@ -98,7 +98,7 @@ export function sessionView({ id, name, node, lockDelayNs, behavior, ttl, checks
 }
 
 function checkTtl(ttl: string): void {
-  const ms = goDurationMs(ttl);
+  const ms = parseGoDuration(ttl);
   if (ms === undefined) throw new Refusal(500, `Session TTL '${ttl}' invalid: time: invalid duration ${ttl}`);
   if (ms >= TTL_MS_MIN && ms <= TTL_MS_MAX) return;
   throw new Refusal(500, `Invalid Session TTL '${ms * NS_PER_MS}', must be between [10s=24h0m0s]`);
@@ -112,7 +112,7 @@ function lockDelayNs(given: unknown): number {
   if (given === undefined || given === null) return LOCK_DELAY_NS;
   if (typeof given === 'number' && given >= 0) return given < NANOSECONDS_MIN ? given * 1e9 : given;
   const text = typeof given === 'string' ? given : JSON.stringify(given);
-  const ms = goDurationMs(text);
+  const ms = parseGoDuration(text);
   if (ms === undefined) throw new Refusal(400, `Request decode failed: time: invalid duration ${text}`);
   return ms * NS_PER_MS;
 }

@@ -1,8 +1,8 @@
 /** Parses and checks --auth-token: `simple`, or etcd's `jwt,sign-method=...,priv-key=...,pub-key=...,ttl=...`. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { UsageError } from '../../config/flag-table.ts';
-import { duration } from '../../config/values.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { duration } from '../../../lib/flags/values.ts';
 import type { JwtOptions } from './jwt-tokens.ts';
 
 /** etcd's default for `ttl`. */

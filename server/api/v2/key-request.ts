@@ -3,6 +3,7 @@
  * (v2http.parseKeyRequest).
  */
 
+import { parseGoBoolean } from '../../../lib/text/go-boolean.ts';
 import { LEASE_TTL_SECONDS_MAX } from '../../../core/lease/lessor.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString } from '../../../core/util/bytes.ts';
 import { cleanPath, DEPTH_MAX, isTooDeep, isUtf8 } from '../../../core/v2/paths.ts';
@@ -40,8 +41,6 @@ export interface KeyWatch {
 export type KeyRequest = KeyRead | KeyWrite | KeyWatch;
 
 const UINT64_MAX = 2n ** 64n - 1n;
-const TRUE: ReadonlySet<string> = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
-const FALSE: ReadonlySet<string> = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False']);
 
 /** `path` is the unescaped part after /v2/keys. `nowMs` is the wall clock. */
 export function readKeyRequest(
@@ -162,9 +161,10 @@ class FieldReader {
 
   flag(name: string, cause = `invalid value for "${name}"`): boolean {
     const text = this.#form.get(name);
-    if (text === undefined || FALSE.has(text)) return false;
-    if (!TRUE.has(text)) this.fail(V2ErrorCode.INVALID_FIELD, cause);
-    return true;
+    if (text === undefined) return false;
+    const value = parseGoBoolean(text);
+    if (value === undefined) this.fail(V2ErrorCode.INVALID_FIELD, cause);
+    return value ?? true;
   }
 
   number(name: string, code: number): bigint | undefined {

@@ -7,7 +7,7 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { DiscoveryFlags } from '../../config/discovery-flags.ts';
 import { memberId } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
-import { upstreamTls } from '../../transport/upstream/tls-options.ts';
+import { loadTls } from '../../../lib/flags/connection.ts';
 import type { BootstrapFlags } from '../start/bootstrap.ts';
 import { Dns } from './dns.ts';
 import { membersBySrv } from './srv.ts';
@@ -75,13 +75,15 @@ async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
 }
 
 function tlsOf(flags: DiscoveryFlags) {
-  return upstreamTls({
-    cert: flags['discovery-cert'],
-    key: flags['discovery-key'],
-    caCert: flags['discovery-cacert'],
-    insecureSkipVerify: flags['discovery-insecure-skip-tls-verify'],
-    insecureTransport: flags['discovery-insecure-transport'],
-  });
+  const insecureSkipTlsVerify = flags['discovery-insecure-skip-tls-verify'];
+  const files = { cacert: flags['discovery-cacert'], cert: flags['discovery-cert'], key: flags['discovery-key'] };
+  return loadTls(
+    { ...files, insecureSkipTlsVerify },
+    {
+      forceTls: insecureSkipTlsVerify || !flags['discovery-insecure-transport'],
+      labels: { ca: '--discovery-cacert', cert: '--discovery-cert', key: '--discovery-key' },
+    },
+  );
 }
 
 /** As in etcdctl, the password may follow the name after a colon, unless it is given separately. */

@@ -2,7 +2,7 @@
 import { lookup, Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { UsageError } from '../../config/flag-table.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
 
 export interface SrvRecord {
   /** Without the trailing dot. */

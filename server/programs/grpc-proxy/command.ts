@@ -1,5 +1,5 @@
 /** `roster grpc-proxy start`: reads the flags and runs the proxy until it is stopped. */
-import { describeFlags, VALUES_HELP } from '../../config/flag-table.ts';
+import { describeFlags, VALUES_HELP } from '../../../lib/flags/help.ts';
 import { createLogger } from '../../config/log.ts';
 import { runStartCommand } from '../start/start-command.ts';
 import { proxyFlags, readProxyFlags } from './flags.ts';

@@ -1,6 +1,7 @@
 /** The flags of `roster grpc-proxy start`, with etcd's names and defaults, and the checks across them. */
 import { srvFlags } from '../../config/discovery-flags.ts';
-import { type Flag, type FlagTable, type FlagValues, parseFlags, UsageError } from '../../config/flag-table.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { type Flag, type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
 import {
   choice,
   duration,
@@ -11,7 +12,7 @@ import {
   optionalUrls,
   text,
   whole,
-} from '../../config/values.ts';
+} from '../../../lib/flags/values.ts';
 import { hostPort } from '../tcp-gateway/flags.ts';
 
 const UINT32_MAX = 0xffff_ffff;

@@ -22,7 +22,7 @@ import { lockMethods } from '../../api/rpc/lock.ts';
 import type { Logger } from '../../config/log.ts';
 import { Dns } from '../../member/discovery/dns.ts';
 import { endpointsBySrv } from '../../member/discovery/srv.ts';
-import { upstreamTls } from '../../transport/upstream/tls-options.ts';
+import { loadTls } from '../../../lib/flags/connection.ts';
 import { Upstream } from '../../transport/upstream/upstream.ts';
 import { type HostPort, hostPort } from '../tcp-gateway/flags.ts';
 import { clusterMethods } from './cluster.ts';
@@ -174,14 +174,11 @@ function storeTls(flags: ProxyFlags, log: Logger) {
   const check = ({ cert }: Pem): void => {
     if (cert !== undefined) rejectCommonName(flags.cert, cert);
   };
-  const files = {
-    cert: flags.cert,
-    key: flags.key,
-    caCert: flags.cacert,
-    insecureSkipVerify: flags['insecure-skip-tls-verify'],
-    insecureTransport: true,
-  };
-  const tls = upstreamTls(files, { check, onProblem: (message) => log.warn({}, message) });
+  const { cacert, cert, key, 'insecure-skip-tls-verify': insecureSkipTlsVerify } = flags;
+  const tls = loadTls(
+    { cacert, cert, key, insecureSkipTlsVerify },
+    { forceTls: insecureSkipTlsVerify, check, onProblem: (message) => log.warn({}, message) },
+  );
   if (tls !== undefined) check(tls);
   return tls;
 }

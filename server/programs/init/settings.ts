@@ -1,7 +1,7 @@
 /** Derives the settings of a new member from the few facts that its operator knows. */
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { UsageError } from '../../config/flag-table.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
 
 export interface Plan {
   readonly name: string;

@@ -5,7 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { describeFlags, parseFlags, UsageError, VALUES_HELP } from '../../config/flag-table.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { describeFlags, VALUES_HELP } from '../../../lib/flags/help.ts';
+import { parseFlags } from '../../../lib/flags/table.ts';
 import { createLogger, type Logger } from '../../config/log.ts';
 import { Dns } from '../../member/discovery/dns.ts';
 import { endpointsBySrv } from '../../member/discovery/srv.ts';

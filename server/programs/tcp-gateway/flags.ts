@@ -1,7 +1,8 @@
 /** The flags of `roster gateway start`, with etcd's names and defaults. */
 import { srvFlags } from '../../config/discovery-flags.ts';
-import { type FlagTable, type FlagValues, UsageError } from '../../config/flag-table.ts';
-import { choice, duration, flag, list, text, whole } from '../../config/values.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
+import { choice, duration, flag, list, text, whole } from '../../../lib/flags/values.ts';
 
 const { 'discovery-srv': srv, 'discovery-srv-name': srvName, 'discovery-dns-servers': dnsServers } = srvFlags;
 

@@ -1,9 +1,11 @@
 /**
- * Types of flag values: numbers with limits, Go durations, booleans, URLs. The error of each parser says what is
+ * Types of flag values: numbers with limits, durations, booleans, URLs. The error of each parser says what is
  * expected.
  */
-import { goDurationMs } from '../../core/util/go-duration.ts';
-import { type Flag, UsageError } from './flag-table.ts';
+import { parseBoolean } from './boolean.ts';
+import { parseDuration } from './duration.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { Flag } from './table.ts';
 
 export function text(initial: string, help: string): Flag<string> {
   return { initial, help, parse: (value) => value };
@@ -30,16 +32,15 @@ export function choice<const T extends string>(initial: T, options: readonly T[]
   };
 }
 
-/** Accepts what Go's strconv.ParseBool accepts. */
 export function flag(initial: boolean, help: string): Flag<boolean> {
   return {
     initial,
     help,
     boolean: true,
     parse(value) {
-      if (['1', 't', 'T', 'true', 'TRUE', 'True'].includes(value)) return true;
-      if (['0', 'f', 'F', 'false', 'FALSE', 'False'].includes(value)) return false;
-      throw new UsageError('must be true or false');
+      const parsed = parseBoolean(value);
+      if (parsed === undefined) throw new UsageError('must be true or false');
+      return parsed;
     },
   };
 }
@@ -102,9 +103,9 @@ export function whole(initial: number, min: number, max: number, help: string): 
   };
 }
 
-/** Parses a duration as Go's time.ParseDuration does. Returns milliseconds. */
-export function parseDurationMs(value: string): number {
-  const ms = goDurationMs(value.replace(/^[+-]/, ''));
+/** Returns milliseconds. etcd's flags accept a sign. */
+export function parseSignedDuration(value: string): number {
+  const ms = parseDuration(value.replace(/^[+-]/, ''));
   if (ms === undefined) throw new UsageError('must be a duration such as 300ms, 5s or 1h30m');
   return value.startsWith('-') ? -ms : ms;
 }
@@ -116,7 +117,7 @@ export function duration(initialMs: number, minMs: number, help: string): Flag<n
     help,
     duration: true,
     parse(value) {
-      const ms = parseDurationMs(value);
+      const ms = parseSignedDuration(value);
       if (ms < minMs) throw new UsageError(`must be at least ${minMs}ms`);
       return ms;
     },

@@ -1,0 +1,19 @@
+/** Booleans in flags, environment variables and labels. */
+import { UsageError } from '../../core/util/usage-error.ts';
+
+const TRUE = /^(?:1|t|true|y|yes|on)$/i;
+const FALSE = /^(?:0|f|false|n|no|off)$/i;
+
+/** Returns undefined for an unknown word. */
+export function parseBoolean(text: string): boolean | undefined {
+  const word = text.trim();
+  if (TRUE.test(word)) return true;
+  return FALSE.test(word) ? false : undefined;
+}
+
+/** @throws UsageError for an unknown word, which must never pass for either value */
+export function parseBooleanVariable(name: string, text: string): boolean {
+  const value = parseBoolean(text);
+  if (value !== undefined) return value;
+  throw new UsageError(`invalid value ${JSON.stringify(text)} for environment variable ${name}: must be true or false`);
+}

@@ -1,0 +1,129 @@
+/** Settings for a connection to the store, with etcdctl's names and environment variables. */
+import { UsageError } from '../../core/util/usage-error.ts';
+import { type ReloadOptions, readPasswordFile, readTlsFiles, type TlsFileOptions } from '../host/credential-files.ts';
+import type { Pem } from '../host/pem.ts';
+import { parseBooleanVariable } from './boolean.ts';
+import type { Environment } from './environment.ts';
+
+export const DEFAULT_ENDPOINT = '127.0.0.1:2379';
+
+/** Here and in {@link LoginSettings}, an empty string means "not set". */
+export interface TlsSettings {
+  readonly cacert?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly insecureSkipTlsVerify?: boolean | undefined;
+}
+
+export interface LoginSettings {
+  /** `NAME` or `NAME:PASSWORD`. */
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  readonly passwordFile?: string | undefined;
+  readonly authJwtToken?: string | undefined;
+}
+
+export interface ConnectionSettings extends TlsSettings, LoginSettings {
+  readonly endpoints?: readonly string[] | undefined;
+}
+
+export function splitEndpoints(text: string): string[] {
+  return text
+    .split(',')
+    .map((endpoint) => endpoint.trim())
+    .filter((endpoint) => endpoint !== '');
+}
+
+/**
+ * Fills the undefined settings from the ETCDCTL_* variables. Empty variables are ignored.
+ * @throws UsageError
+ */
+export function withEtcdctlVariables(given: ConnectionSettings, environment: Environment): ConnectionSettings {
+  const read = (name: string): string | undefined => environment[`ETCDCTL_${name}`] || undefined;
+  const endpoints = read('ENDPOINTS');
+  const skipVerify = read('INSECURE_SKIP_TLS_VERIFY') ?? 'false';
+  return {
+    endpoints: given.endpoints ?? (endpoints === undefined ? undefined : splitEndpoints(endpoints)),
+    user: given.user ?? read('USER'),
+    password: given.password ?? read('PASSWORD'),
+    passwordFile: given.passwordFile ?? read('PASSWORD_FILE'),
+    authJwtToken: given.authJwtToken ?? read('AUTH_JWT_TOKEN'),
+    cacert: given.cacert ?? read('CACERT'),
+    cert: given.cert ?? read('CERT'),
+    key: given.key ?? read('KEY'),
+    insecureSkipTlsVerify:
+      given.insecureSkipTlsVerify ?? parseBooleanVariable('ETCDCTL_INSECURE_SKIP_TLS_VERIFY', skipVerify),
+  };
+}
+
+export type Login =
+  | { readonly kind: 'anonymous' }
+  | { readonly kind: 'token'; readonly token: string }
+  | { readonly kind: 'password'; readonly user: string; readonly password: string }
+  | { readonly kind: 'password-file'; readonly user: string; readonly passwordFile: string }
+  | { readonly kind: 'password-missing'; readonly user: string };
+
+/**
+ * A token takes precedence over a user.
+ * @throws UsageError if the settings contradict each other
+ */
+export function chooseLogin({ user, password, passwordFile, authJwtToken }: LoginSettings): Login {
+  if (authJwtToken) return { kind: 'token', token: authJwtToken };
+  if (passwordFile) {
+    if (user && !user.includes(':') && !password) return { kind: 'password-file', user, passwordFile };
+    throw new UsageError('a password file needs a user name, and no other password');
+  }
+  if (!user) return { kind: 'anonymous' };
+  const pair = password ? { user, password } : splitUser(user);
+  return pair === undefined ? { kind: 'password-missing', user } : { kind: 'password', ...pair };
+}
+
+/** Splits `NAME:PASSWORD`. Returns undefined if there is no colon. */
+export function splitUser(text: string): { user: string; password: string } | undefined {
+  const colon = text.indexOf(':');
+  return colon < 0 ? undefined : { user: text.slice(0, colon), password: text.slice(colon + 1) };
+}
+
+/** Throws a UsageError if the password is missing, and a RosterError if its file is unusable. */
+export function loadCredentials(
+  login: Login,
+  options?: ReloadOptions,
+): { user?: string; password?: string | (() => string); token?: string } {
+  switch (login.kind) {
+    case 'anonymous':
+      return {};
+    case 'token':
+      return { token: login.token };
+    case 'password':
+      return { user: login.user, password: login.password };
+    case 'password-file':
+      return { user: login.user, password: readPasswordFile(login.passwordFile, options) };
+    case 'password-missing':
+      throw new UsageError(
+        `the password of user "${login.user}" is missing: write ${login.user}:PASSWORD, or set a password or password file`,
+      );
+  }
+}
+
+export interface LoadTlsOptions extends TlsFileOptions {
+  /** Use TLS for endpoints without a scheme even if no file is set. */
+  readonly forceTls?: boolean | undefined;
+}
+
+const FLAG_LABELS = { ca: '--cacert', cert: '--cert', key: '--key' };
+
+/**
+ * Returns the TLS options of a client, or undefined if endpoints without a scheme use plaintext. Throws a UsageError for
+ * half a key pair, and a RosterError if a file is unreadable.
+ */
+export function loadTls(
+  { cacert: ca, cert, key, insecureSkipTlsVerify, endpoints = [] }: Omit<ConnectionSettings, keyof LoginSettings>,
+  { forceTls = false, labels = FLAG_LABELS, ...options }: LoadTlsOptions = {},
+): (Pem & { insecureSkipVerify?: true }) | undefined {
+  const pem = readTlsFiles({ ca, cert, key }, { ...options, labels });
+  if (!cert !== !key) throw new UsageError(`${labels.cert} and ${labels.key} must be set together`);
+  const isNeeded = forceTls || Boolean(ca || cert);
+  if (!insecureSkipTlsVerify) return isNeeded ? pem : undefined;
+  const hasTlsEndpoint = endpoints.some((endpoint) => /^(?:https|unixs):/.test(endpoint));
+  return isNeeded || hasTlsEndpoint ? { ...pem, insecureSkipVerify: true } : undefined;
+}

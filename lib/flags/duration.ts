@@ -1,0 +1,38 @@
+/** Durations, in milliseconds. */
+
+const UNIT_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+const PART = /(\d+(?:\.\d*)?)(ns|us|µs|ms|s|m|h|d)/g;
+
+/**
+ * Parses the duration of a setting: `300ms`, `1h30m`, `1d`, `10 s` or `0`. Any other bare number is invalid unless
+ * `bareUnit` gives its unit. Returns undefined if `value` is not a duration.
+ */
+export function parseDuration(value: string | number, bareUnit?: 'ms' | 's'): number | undefined {
+  if (typeof value === 'number') {
+    return bareUnit !== undefined && Number.isFinite(value) && value >= 0 ? value * UNIT_MS[bareUnit] : undefined;
+  }
+  const text = value.replace(/\s/g, '');
+  // Someone who writes 1.5 does not mean milliseconds.
+  const isBare = bareUnit === 's' ? /^\d+(?:\.\d+)?$/.test(text) : bareUnit === 'ms' && /^\d+$/.test(text);
+  return isBare ? parseDuration(Number(text), bareUnit) : sumParts(text);
+}
+
+/** Accepts only what Go's time.ParseDuration does, without a sign. For protocols that other implementations also read. */
+export function parseGoDuration(text: string): number | undefined {
+  return text.includes('d') ? undefined : sumParts(text);
+}
+
+/** Uses the largest unit of Go's that leaves no fraction. */
+export function formatDuration(ms: number): string {
+  if (ms === 0) return '0';
+  const unit = (['h', 'm', 's'] as const).find((name) => ms % UNIT_MS[name] === 0) ?? 'ms';
+  return `${ms / UNIT_MS[unit]}${unit}`;
+}
+
+function sumParts(text: string): number | undefined {
+  if (text === '0') return 0;
+  if (!/^(?:\d+(?:\.\d*)?(?:ns|us|µs|ms|s|m|h|d))+$/.test(text)) return undefined;
+  let total = 0;
+  for (const [, count, unit] of text.matchAll(PART)) total += Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
+  return total;
+}

@@ -1,0 +1,40 @@
+/** Describes flags for `--help`. */
+import { formatDuration } from './duration.ts';
+import type { Flag, FlagTable } from './table.ts';
+
+/** Default width of a terminal. */
+const LINE_LENGTH = 80;
+
+/** Explains how values are written, for `--help`. */
+export const VALUES_HELP = `The value in quotes is the default. Durations look like 300ms, 5s, 1h30m or 1d.
+`;
+
+/** Describes all flags, for `--help`. */
+export function describeFlags(table: FlagTable): string {
+  return Object.entries(table)
+    .map(([name, flag]) => describeFlag(name, flag))
+    .join('\n');
+}
+
+/** Describes one flag: its default and its purpose. */
+export function describeFlag(name: string, flag: Flag<unknown>): string {
+  return `  --${name} '${valueText(flag, flag.initial)}'\n${wrapped(flag.help.split(' '), 8)}`;
+}
+
+/** Wraps `words` into lines of at most 80 characters, each indented by `indent`. */
+export function wrapped(words: readonly string[], indent: number): string {
+  const lines: string[] = [];
+  for (const word of words) {
+    const line = `${lines.at(-1)} ${word}`;
+    if (lines.length > 0 && line.length <= LINE_LENGTH) lines[lines.length - 1] = line;
+    else lines.push(' '.repeat(indent) + word);
+  }
+  return lines.join('\n');
+}
+
+/** Formats a value as it would be given on a command line. */
+export function valueText({ duration }: Pick<Flag<unknown>, 'duration'>, value: unknown): string {
+  if (Array.isArray(value)) return value.join(',');
+  if (value instanceof Map) return [...value].map(([name, on]) => `${name}=${on}`).join(',');
+  return duration === true && typeof value === 'number' ? formatDuration(value) : String(value);
+}

@@ -1,0 +1,5 @@
+/** Accepts exactly what Go's strconv.ParseBool does. Returns undefined for any other string. */
+export function parseGoBoolean(text: string): boolean | undefined {
+  if (/^(?:1|t|T|true|TRUE|True)$/.test(text)) return true;
+  return /^(?:0|f|F|false|FALSE|False)$/.test(text) ? false : undefined;
+}
