@@ -1,37 +1,48 @@
-/** The keys that a reader skips because their values are invalid. Each is reported once, however often it is read. */
-export class SkippedKeys {
-  readonly #keys = new Set<string>();
-  readonly #report: (first: string, count: number) => void;
-  #unreported: string[] = [];
+/** `count` includes the other keys that were skipped since the last report. */
+export type SkipReport = (first: { readonly key: string; readonly reason: string; readonly count: number }) => void;
 
-  constructor(report: (first: string, count: number) => void) {
+/** The keys that a reader skips because they are invalid. Each is reported once per reason, however often it is read. */
+export class SkippedKeys {
+  readonly #reasons = new Map<string, Set<string>>();
+  readonly #report: SkipReport;
+  readonly #limit: number;
+  #size = 0;
+  #unreported: { readonly key: string; readonly reason: string; count: number } | undefined;
+
+  /** A reader that never sees deletions needs a `limit` on what is remembered. Beyond it, nothing is reported. */
+  constructor(report: SkipReport, limit = Number.POSITIVE_INFINITY) {
     this.#report = report;
+    this.#limit = limit;
   }
 
-  /** Must also be called for a key that has been deleted or repaired. */
-  set(key: string, isSkipped: boolean): void {
-    if (!isSkipped) this.#keys.delete(key);
-    else if (!this.#keys.has(key)) {
-      this.#keys.add(key);
-      this.#unreported.push(key);
+  /** `reason` is undefined for a key that is valid or deleted. */
+  set(key: string, reason: string | undefined): void {
+    const known = this.#reasons.get(key);
+    if (reason === undefined) {
+      this.#size -= known?.size ?? 0;
+      this.#reasons.delete(key);
+    } else if (!known?.has(reason) && this.#size < this.#limit) {
+      this.#reasons.set(key, (known ?? new Set<string>()).add(reason));
+      this.#size++;
+      this.#unreported ??= { key, reason, count: 0 };
+      this.#unreported.count++;
     }
   }
 
   /** Forgets the keys that no longer exist. */
   retain(existing: { has(key: string): boolean }): void {
-    for (const key of this.#keys) if (!existing.has(key)) this.#keys.delete(key);
+    for (const key of this.#reasons.keys()) if (!existing.has(key)) this.set(key, undefined);
   }
 
   /** Makes one report of all keys since the last call, so that a large list does not flood the log. */
   flush(): void {
-    const [first] = this.#unreported;
-    if (first !== undefined) this.#report(first, this.#unreported.length);
-    this.#unreported = [];
+    if (this.#unreported !== undefined) this.#report(this.#unreported);
+    this.#unreported = undefined;
   }
 }
 
 /** The report of the client library, which has no log. */
-export function warnOfSkipped(first: string, count: number): void {
+export const warnOfSkipped: SkipReport = ({ key, reason, count }) => {
   const others = count > 1 ? ` and ${count - 1} more` : '';
-  process.emitWarning(`skipped the invalid record ${JSON.stringify(first)}${others}`, 'RosterWarning');
-}
+  process.emitWarning(`skipped the invalid record ${JSON.stringify(key)} (${reason})${others}`, 'RosterWarning');
+};

@@ -5,13 +5,13 @@ import { useEffect, useState } from 'preact/hooks';
 import { Bar, find, help, isTyped, openHelp } from './bar.tsx';
 import { focusOn, keepFocus } from './keep-focus.ts';
 import { useKeptPlace } from './keep-place.ts';
-import { NameQuestion } from './name-question.tsx';
 import { Later } from './parts/later.tsx';
 import { address, go, route } from './route.ts';
 import { SCREENS, type ScreenEntry, screenOf } from './screens.ts';
 import { shown } from './store/bytes.ts';
 import { startLive } from './store/live.ts';
-import { loadSession, offline, session } from './store/session.ts';
+import { ownName } from './store/own-name.ts';
+import { loadSession, mayChange, offline, session } from './store/session.ts';
 import { storeName } from './store/store-name.ts';
 import { t } from './text/text.ts';
 import { trouble } from './trouble.ts';
@@ -41,6 +41,7 @@ export function App(): JSX.Element {
   if (value === undefined) return <Unreachable />;
   if (!isIn) return <Later load={async () => (await import('./login.tsx')).Login} />;
   const screen = screenOf(route.value.screen);
+  const needsName = ownName.value === undefined && !value.auth && mayChange();
   return (
     <>
       <button type="button" class="btn skip" onClick={() => focusOn(document.getElementById('main'))}>
@@ -48,7 +49,7 @@ export function App(): JSX.Element {
       </button>
       <Bar screen={screen} />
       <Notice />
-      <NameQuestion />
+      {needsName ? <Later load={async () => (await import('./name-question.tsx')).NameQuestion} /> : null}
       <Current screen={screen} key={screen.name} />
       {help.value ? <Later load={async () => (await import('./help.tsx')).Help} /> : null}
     </>

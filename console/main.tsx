@@ -9,7 +9,6 @@ import './styles/base.css';
 import './styles/controls.css';
 import './styles/bar.css';
 import './styles/parts.css';
-import './styles/code.css';
 import './styles/split.css';
 import './styles/narrow.css';
 

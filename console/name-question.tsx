@@ -1,13 +1,11 @@
 /** Asks once for a name, which others see beside the changes, while the store has no users. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { chooseName, NAME_MAX, ownName } from './store/author.ts';
-import { mayChange, session } from './store/session.ts';
+import { chooseName, NAME_MAX } from './store/own-name.ts';
 import { t } from './text/text.ts';
 
-export function NameQuestion(): JSX.Element | null {
+export function NameQuestion(): JSX.Element {
   const [text, setText] = useState('');
-  if (ownName.value !== undefined || session.value?.auth !== false || !mayChange()) return null;
   return (
     <form
       class="notice"

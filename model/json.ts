@@ -21,6 +21,11 @@ export function scalarText(value: unknown): string {
 
 export const isString = (value: unknown): value is string => typeof value === 'string';
 
+export const isOneOf = <T>(value: unknown, choices: readonly T[]): value is T => choices.includes(value as T);
+
+export const isIntegerUpTo = (value: unknown, max: number): value is number =>
+  typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= max;
+
 export const isOptionalString = (value: unknown): boolean => value === undefined || isString(value);
 
 export const isStringList = (value: unknown): boolean => Array.isArray(value) && value.every(isString);

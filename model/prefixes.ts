@@ -2,6 +2,7 @@
 import { FAILURES_PREFIX } from './services/failure.ts';
 import { PROGRAMS_PREFIX } from './releases/program.ts';
 import { PUBLISHED_PREFIX } from './renderer-report.ts';
+import { OVERRIDES_PREFIX } from './services/override.ts';
 import { READS_PREFIX } from './services/reads.ts';
 
 /**
@@ -14,10 +15,23 @@ export function isReport(key: string): boolean {
   return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));
 }
 
-/** Roster's programs keep their records below these. */
-const OWN_PREFIXES = ['/_roster/', '/roster/'];
+/** The records of servers, agents, renderers and releases. */
+export const SYSTEM_PREFIX = '/_roster/';
+/** The records of `rosterctl apply`. */
+export const APPLY_PREFIX = '/roster/';
+/** The progress of `rosterctl migrate`, which neither copies, compares nor deletes these keys. */
+export const MIGRATION_PREFIX = 'rosterctl-migration/';
+
+/** Neither a schema nor a release may cover these. */
+const OWN_PREFIXES = [SYSTEM_PREFIX, APPLY_PREFIX];
 
 /** The prefix of Roster's own records that includes `prefix` or lies within it, if any. */
 export function ownPrefixAt(prefix: string): string | undefined {
   return OWN_PREFIXES.find((own) => own.startsWith(prefix) || prefix.startsWith(own));
+}
+
+/** Whether histories and diffs omit the key by default. They keep overrides, which users write. */
+export function isOwnRecord(key: string): boolean {
+  const isOwn = key.startsWith(MIGRATION_PREFIX) || OWN_PREFIXES.some((prefix) => key.startsWith(prefix));
+  return isOwn && !key.startsWith(OVERRIDES_PREFIX);
 }

@@ -3,18 +3,12 @@
  * command). Resolves conflicts between services with equal names and ids, and applies what operators have decided.
  */
 
-import type { HostCheck } from '../client/discovery/instance.ts';
+import type { HostCheck } from '../model/services/instance.ts';
 import type { Logger } from '../lib/host/log.ts';
+import type { Override } from '../model/services/override.ts';
 import { HostState } from './health/host-state.ts';
 import type { WithdrawalGuard } from './health/withdrawal-guard.ts';
 import type { Service } from './service.ts';
-
-/** What an operator has decided for a service. */
-export interface Override {
-  readonly state?: 'draining' | 'maintenance' | undefined;
-  /** Replaces the attribute `weight`. */
-  readonly weight?: number | undefined;
-}
 
 /** Returns `<name>/<id>`, which identifies a service. */
 export function fullName({ name, id }: Pick<Service, 'name' | 'id'>): string {

@@ -10,9 +10,10 @@ import {
   type FailedCheck,
   type FailureRecord,
 } from '../model/services/failure.ts';
+import { formatEndpoint } from '../model/services/instance.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../model/services/reads.ts';
 import { fullName } from './desired.ts';
-import { formatPlace, type Service } from './service.ts';
+import type { Service } from './service.ts';
 import type { RecordSource } from './write/records.ts';
 
 export class Reports implements RecordSource {
@@ -71,7 +72,7 @@ function failureRecord(service: Service, agent: string): FailureRecord {
   const { zone } = service.attrs;
   return {
     since: isoTime(failures[0]!.sinceMs),
-    address: formatPlace(service),
+    address: formatEndpoint(service),
     agent,
     host: hostname(),
     zone: zone === undefined ? undefined : safeText(zone),

@@ -1,37 +1,9 @@
-/**
- * Defines a service, which every source produces and the reconciler writes, and the default key `<prefix>/<name>/<id>`
- * with the value `ip:port` (the format of gliderlabs/registrator).
- */
-import {
-  defaultId,
-  formatPlace,
-  type HostHealth,
-  normalPrefix,
-  PROTOCOLS,
-  type Protocol,
-  type ServiceState,
-  serviceKey,
-} from '../client/discovery/instance.ts';
+/** An instance as the agent knows it: every source produces these, and the reconciler writes them. */
+import type { InstanceDefinition } from '../model/services/instance.ts';
 import type { Check, CheckFailure } from './health/check.ts';
 
-export { defaultId, formatPlace, normalPrefix, PROTOCOLS, type Protocol, type ServiceState, serviceKey };
-
-export interface Service {
-  /** Unique among the services with this name; by default in the form of {@link defaultId}. */
-  readonly id: string;
-  readonly name: string;
-  /** The address that clients connect to; IPv6 without brackets. */
-  readonly ip: string;
-  readonly port: number;
-  readonly protocol: Protocol;
-  readonly state: ServiceState;
-  readonly tags: readonly string[];
-  /** Attributes from `SERVICE_<name>`, `attrs` or `--attr`; names are in lower case. */
-  readonly attrs: Readonly<Record<string, string>>;
-  /** Further addresses by tag, such as `lan`: `ip:port`. */
-  readonly addresses?: Readonly<Record<string, string>>;
-  /** Where the service is defined, for people: `docker:web-1`, `file:/etc/roster/db.toml`, `exec:node`. */
-  readonly origin: string;
+/** The names of attributes are in lower case. */
+export interface Service extends InstanceDefinition {
   /** The service is `up` only while all of these pass. */
   readonly checks?: readonly Check[];
   /** Why it fails: one for each failing check. */
@@ -42,8 +14,6 @@ export interface Service {
   readonly held?: true;
   /** Why an operator has taken it out of use, if one has said so. */
   readonly reason?: string;
-  /** Present if the host has checks of its own. */
-  readonly host?: HostHealth | undefined;
 }
 
 /** A change of one service that the store has acknowledged. */
@@ -58,8 +28,8 @@ export interface ServiceChange {
 }
 
 /**
- * Returns whether an agent on this host generated the id: it starts with `hostname` and has the form of {@link
- * defaultId}.
+ * Returns whether an agent on this host generated the id: it starts with `hostname` and has the form of a
+ * default ID.
  */
 export function isIdOfHost(id: string, hostname: string): boolean {
   return id.startsWith(`${hostname}:`) && /^[^:]+:\d+(?::(?:udp|sctp))?(?:@.+)?$/.test(id.slice(hostname.length + 1));

@@ -4,7 +4,7 @@
  * agent's job.
  */
 
-import type { HostCheck } from '../client/discovery/instance.ts';
+import type { HostCheck } from '../model/services/instance.ts';
 import type { Logger } from '../lib/host/log.ts';
 import type { CheckContext } from './health/definition.ts';
 import type { Service } from './service.ts';

@@ -76,7 +76,7 @@ export class FollowedReleases {
         const key = CONFIGURATIONS_PREFIX + prefix + name;
         const pair = pairs.find((one) => one.key === utf8ToByteString(key));
         const record = pair && read(textOf(pair.value));
-        this.#skipped.set(key, pair !== undefined && record === undefined);
+        this.#skipped.set(key, pair !== undefined && record === undefined ? 'not a release record' : undefined);
         return record;
       };
       const canary = find(CANARY_NAME, readCanary);

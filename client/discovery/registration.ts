@@ -2,6 +2,22 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import {
+  formatDefaultId,
+  formatEndpoint,
+  type InstanceDefinition,
+  type Protocol,
+  PROTOCOLS,
+  type ServiceState,
+} from '../../model/services/instance.ts';
+import { isInstanceAddress } from '../../model/services/ip-address.ts';
+import {
+  DEFAULT_PREFIXES,
+  formatInstanceKey,
+  type InstanceLayout,
+  normalizePrefix,
+  writeInstance,
+} from '../../model/services/layout.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
 import { valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
@@ -10,18 +26,6 @@ import type { KeptKey } from '../presence/kept-key.ts';
 import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys } from '../presence/kept-keys.ts';
 import type { WantedPairs } from '../presence/lease-writer.ts';
 import { hostAddresses } from './host-address.ts';
-import {
-  defaultId,
-  documentOf,
-  formatPlace,
-  isInstanceAddress,
-  normalPrefix,
-  PROTOCOLS,
-  type Protocol,
-  type RegisteredService,
-  type ServiceState,
-  serviceKey,
-} from './instance.ts';
 import { checkReads, keepReads } from './reads.ts';
 
 /** What can be changed while the instance is registered. */
@@ -65,8 +69,7 @@ const checkRegister = namesCheck<RegisterOptions>(
   { attrs: ['attributes', 'meta', 'metadata'], address: ['ip', 'host'], layouts: ['prefix'] },
 );
 
-const LAYOUTS = { address: '/services', json: '/catalog' } as const;
-type Layout = readonly [name: keyof typeof LAYOUTS, prefix: string];
+type Layout = readonly [name: InstanceLayout, prefix: string];
 
 export class Registration extends KeptKeys {
   readonly name: string;
@@ -74,14 +77,14 @@ export class Registration extends KeptKeys {
   protected override readonly title: string;
   readonly #options: RegisterOptions;
   readonly #layouts: readonly Layout[];
-  #details: Pick<RegisteredService, 'tags' | 'attrs'>;
+  #details: Pick<InstanceDefinition, 'tags' | 'attrs'>;
   #state: ServiceState = 'up';
   readonly #client: KeyCalls;
   #reads: KeptKey | undefined;
 
   constructor(client: KeyCalls, name: string, options: RegisterOptions) {
     checkRegister('register', options);
-    const { port, address, protocol = 'tcp', layouts = Object.keys(LAYOUTS) } = options;
+    const { port, address, protocol = 'tcp', layouts = Object.keys(DEFAULT_PREFIXES) } = options;
     checkName('name', name);
     if (!Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port', 'a number from 1 to 65535', port);
     if (address !== undefined && !isInstanceAddress(address)) {
@@ -92,7 +95,7 @@ export class Registration extends KeptKeys {
     super(client, options);
     this.#client = client;
     this.name = name;
-    this.id = options.id ?? defaultId(hostname(), name, port, protocol);
+    this.id = options.id ?? formatDefaultId(hostname(), name, port, protocol);
     checkName('id', this.id);
     this.title = `the service ${name} (${this.id})`;
     this.#options = options;
@@ -115,7 +118,7 @@ export class Registration extends KeptKeys {
 
   /** Where clients reach this instance: `ip:port`. */
   get address(): string {
-    return formatPlace(this.#service());
+    return formatEndpoint(this.#service());
   }
 
   /**
@@ -138,9 +141,8 @@ export class Registration extends KeptKeys {
     const service = this.#service();
     return new Map(
       this.#layouts.map(([layout, prefix]) => {
-        const key = serviceKey(prefix, service);
-        if (layout === 'json') return [key, valueBytes(JSON.stringify(documentOf(service)))];
-        return [key, service.state === 'up' ? valueBytes(formatPlace(service)) : undefined];
+        const value = writeInstance(layout, service);
+        return [formatInstanceKey(prefix, service), value === undefined ? undefined : valueBytes(value)];
       }),
     );
   }
@@ -152,7 +154,7 @@ export class Registration extends KeptKeys {
     return true;
   }
 
-  #service(): RegisteredService {
+  #service(): InstanceDefinition {
     const { port, protocol = 'tcp', address } = this.#options;
     const { name, id } = this;
     const origin = `program:${basename(process.argv[1] ?? process.execPath)}`;
@@ -170,8 +172,8 @@ function ownAddress(): string {
 
 function detailsOf(
   { tags, attrs, weight }: InstanceDetails,
-  before: Pick<RegisteredService, 'tags' | 'attrs'> = { tags: [], attrs: {} },
-): Pick<RegisteredService, 'tags' | 'attrs'> {
+  before: Pick<InstanceDefinition, 'tags' | 'attrs'> = { tags: [], attrs: {} },
+): Pick<InstanceDefinition, 'tags' | 'attrs'> {
   if (tags !== undefined && !(Array.isArray(tags) && tags.every((tag) => typeof tag === 'string'))) {
     throw wrong('tags', 'a list of strings', tags);
   }
@@ -193,6 +195,6 @@ function layoutOf(text: string): Layout {
   const [, name, prefix] = /^(address|json)(?::(.+))?$/.exec(text) ?? [];
   if (name === undefined)
     throw wrong('layouts', 'a list of address and json, also with a prefix like "json:/catalog"', text);
-  const layout = name as keyof typeof LAYOUTS;
-  return [layout, normalPrefix(prefix ?? LAYOUTS[layout])];
+  const layout = name as InstanceLayout;
+  return [layout, normalizePrefix(prefix ?? DEFAULT_PREFIXES[layout])];
 }

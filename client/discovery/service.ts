@@ -3,6 +3,9 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { within } from '../../lib/host/wait.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { mergeRecords } from '../../model/services/catalog.ts';
+import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../model/services/layout.ts';
 import { namesCheck, wrong } from '../call-options.ts';
 import { follow } from '../follow.ts';
 import type { KeyCalls } from '../key-calls.ts';
@@ -10,11 +13,9 @@ import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
 import { textOf } from '../text/entry.ts';
-import { formatPlace, type Instance, readInstance } from './instance.ts';
+import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import { type KnownInstance, VanishGuard } from './vanish-guard.ts';
 
-/** The prefixes of the registrator's layouts `address` and `json`. What the second one says counts. */
-const PREFIXES = ['/services', '/catalog'];
 const KEEP_MS = 60_000;
 
 export interface ResolveOptions extends LiveOptions {
@@ -60,7 +61,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
     if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'that of a service', name);
     checkResolve('resolve', options);
-    const roots = [options.prefix ?? PREFIXES].flat();
+    const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)].flat();
     const prefixes = roots.map((root) => `${root.replace(/\/+$/, '')}/${name}/`);
     super(prefixes, client.closed, options);
     this.name = name;
@@ -141,24 +142,24 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   protected interpret({ layers }: Snapshot): ServiceInstance[] {
-    const instances = new Map<string, Instance>();
+    const records: InstanceRecord[] = [];
     const keys = new Set<string>();
     for (const { prefix, values } of layers) {
-      const root = prefix.slice(0, -this.name.length - 1);
       for (const [id, text] of Object.entries(values)) {
         const key = prefix + id;
-        const instance = readInstance(root, key, text);
+        const record = readInstance(`${this.name}/${id}`, text);
         keys.add(key);
-        this.#skipped.set(key, instance === undefined);
-        // Callers connect to the port.
-        if (instance !== undefined && instance.port !== 0) instances.set(id, instance);
+        this.#skipped.set(key, record instanceof InvalidRecord ? record.reason : undefined);
+        if (!(record instanceof InvalidRecord)) records.push(record);
       }
     }
     this.#skipped.retain(keys);
     this.#skipped.flush();
+    // Callers connect to the port.
+    const instances = mergeRecords(records).flatMap(({ instance }) => (instance.port === 0 ? [] : instance));
     return this.#guard
-      .update([...instances.values()], performance.now())
-      .map((instance) => ({ ...instance, address: formatPlace(instance) }));
+      .update(instances, performance.now())
+      .map((instance) => ({ ...instance, address: formatEndpoint(instance) }));
   }
 
   protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {

@@ -2,7 +2,8 @@
  * Keeps the instances of a service for a while if over half of them disappear together, or the last one does. The cause is then often not
  * theirs: all leases end when the agents cannot reach the store. Instances that were draining are gone on purpose.
  */
-import type { Instance } from './instance.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import type { Instance } from '../../model/services/instance.ts';
 
 /** An instance that can be used. */
 export interface KnownInstance extends Instance {
@@ -29,7 +30,7 @@ export class VanishGuard {
     const ids = new Set(listed.map(({ id }) => id));
     for (const [id, instance] of this.#up) if (!ids.has(id)) this.#gone.set(id, { instance, atMs: nowMs });
     for (const [id, { atMs }] of this.#gone) if (ids.has(id) || nowMs - atMs >= this.#keepMs) this.#gone.delete(id);
-    const up = listed.filter(({ state }) => state === 'up');
+    const up = listed.filter(isUsable);
     this.#up = new Map(up.map((instance) => [instance.id, instance]));
     if (this.#gone.size <= up.length || (this.#gone.size < HELD_MIN && up.length > 0)) return up;
     return [...up, ...[...this.#gone.values()].map(({ instance }) => ({ ...instance, held: true as const }))];

@@ -5,19 +5,12 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import { CHANGES_DEFAULT } from '../../core/wire/history.ts';
 import { EventType } from '../../core/wire/messages.ts';
-import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { isOwnRecord } from '../../model/prefixes.ts';
 import type { CallTarget } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { Author } from '../options/authorship.ts';
 import { authorOf, keepsNoHistory } from './authors.ts';
 import { watchedChanges } from './watched-changes.ts';
-
-/** Records that Roster's programs keep for each other: of renderers, of `rosterctl apply`, and of a migration. */
-const OWN_PREFIXES = ['/_roster/', '/roster/', 'rosterctl-migration/'] as const;
-
-/** What operators have decided for a service is no such record, although agents read it there. */
-export const isOwnRecord = (key: ByteString): boolean =>
-  OWN_PREFIXES.some((prefix) => key.startsWith(prefix)) && !key.startsWith(OVERRIDES_PREFIX);
 
 export interface PastChange {
   readonly type: 'put' | 'delete';

@@ -67,8 +67,8 @@ export class FollowedReleases {
   readonly #states = new Map<string, State>();
   /** Below {@link CONFIGURATIONS_PREFIX}. */
   #records = new Map<string, string>();
-  readonly #skipped = new SkippedKeys((name, count) => {
-    this.#log.warn({ key: CONFIGURATIONS_PREFIX + name, count }, 'invalid release record skipped');
+  readonly #skipped = new SkippedKeys(({ key, count }) => {
+    this.#log.warn({ key: CONFIGURATIONS_PREFIX + key, count }, 'invalid release record skipped');
   });
   #scopes: readonly string[] = [];
   #running: Promise<void> | undefined;
@@ -222,11 +222,14 @@ export class FollowedReleases {
     for (const [prefix, text] of this.#records) {
       if (!prefix.endsWith('/') || !this.#isRead(prefix)) continue;
       const record = readConfiguration(text);
-      this.#skipped.set(prefix, record === undefined);
+      this.#skipped.set(prefix, record === undefined ? 'not a release record' : undefined);
       if (record === undefined) continue;
       const canaryText = this.#records.get(prefix + CANARY_NAME) ?? '';
       const canary = readCanary(canaryText);
-      this.#skipped.set(prefix + CANARY_NAME, canaryText !== '' && canary === undefined);
+      this.#skipped.set(
+        prefix + CANARY_NAME,
+        canaryText !== '' && canary === undefined ? 'not a canary record' : undefined,
+      );
       const isTried = canary !== undefined && takesPart(canary, prefix, this.#instance);
       const trial = isTried ? { release: canary.release, refusal: undefined } : undefined;
       states.set(prefix, { prefix, release: record.release, trial, source: `${text}${isTried ? canaryText : ''}` });

@@ -1,20 +1,16 @@
 /** What a change did to its value, in as few words as possible. Values are read when somebody first asks. */
 import { signal } from '@preact/signals';
-import { type Bytes, CONTROL, toText } from '../store/bytes.ts';
+import type { InvalidRecord } from '../../model/invalid-record.ts';
+import { type Override, OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
+import { toLossyText } from '../store/bytes.ts';
 import { type Change, valuesOf } from './changes.ts';
+import type { ValueDifference } from './compare-values.ts';
 
-export type Difference =
-  /** `after`: the value, if it is short. */
-  | { readonly kind: 'new'; readonly after: string }
-  | { readonly kind: 'deleted' | 'same' }
-  /** One setting of a JSON document, or a value of one line, for which `name` is ''. */
-  | { readonly kind: 'setting'; readonly name: string; readonly before: string; readonly after: string }
-  /** Lines that are new or changed, or else those that are gone. */
-  | { readonly kind: 'lines'; readonly lines: number }
-  | { readonly kind: 'bytes' };
+export type Difference = ValueDifference & {
+  /** The new value, if the key is an override. */
+  readonly override?: Override | InvalidRecord;
+};
 
-/** Characters of a value that is shown in the list. */
-const SHOWN_MAX = 40;
 const KEPT_MAX = 500;
 
 const known = signal<ReadonlyMap<string, Difference>>(new Map());
@@ -26,71 +22,19 @@ export function differenceOf(change: Change): Difference | undefined {
   const found = known.value.get(name);
   if (found === undefined && !asked.has(name)) {
     asked.add(name);
-    void valuesOf(change).then(
-      ([before, after]) => {
-        known.value = new Map([...[...known.peek()].slice(1 - KEPT_MAX), [name, compared(before, after)]]);
+    // The comparison is loaded on demand, to keep the first screen small.
+    void Promise.all([valuesOf(change), import('./compare-values.ts')]).then(
+      ([[before, after], { compareValues }]) => {
+        const isOverride = after !== undefined && change.key.startsWith(OVERRIDES_PREFIX);
+        const difference = {
+          ...compareValues(before, after),
+          ...(isOverride && { override: readOverride(toLossyText(after)) }),
+        };
+        known.value = new Map([...[...known.peek()].slice(1 - KEPT_MAX), [name, difference]]);
       },
       // Compacted, or no majority: the next visit asks again.
       () => asked.delete(name),
     );
   }
   return found;
-}
-
-export function compared(before: Bytes | undefined, after: Bytes | undefined): Difference {
-  if (after === undefined) return { kind: 'deleted' };
-  if (before === undefined) return { kind: 'new', after: after.length <= SHOWN_MAX ? (toText(after) ?? '') : '' };
-  if (before === after) return { kind: 'same' };
-  const [old, now] = [toText(before), toText(after)];
-  if (old === undefined || now === undefined || CONTROL.test(old + now)) return { kind: 'bytes' };
-  return settingOf(old, now) ?? lineOf(old, now) ?? { kind: 'lines', lines: linesOf(old, now) };
-}
-
-function lineOf(old: string, now: string): Difference | undefined {
-  const [before, after] = [old.trim(), now.trim()];
-  const isShort = [before, after].every((text) => text.length <= SHOWN_MAX && !text.includes('\n'));
-  return isShort && before !== after ? { kind: 'setting', name: '', before, after } : undefined;
-}
-
-/** Finds the only setting that differs between two JSON documents. */
-function settingOf(old: string, now: string): Difference | undefined {
-  let [before, after]: unknown[] = [];
-  try {
-    [before, after] = [JSON.parse(old), JSON.parse(now)];
-  } catch {
-    return undefined;
-  }
-  let name = '';
-  while (isObject(before) && isObject(after)) {
-    const [one, other]: Readonly<Record<string, unknown>>[] = [before, after];
-    const names = [...new Set([...Object.keys(one!), ...Object.keys(other!)])];
-    const differing = names.filter((each) => JSON.stringify(one![each]) !== JSON.stringify(other![each]));
-    if (differing.length !== 1) return undefined;
-    name = differing[0]!;
-    [before, after] = [one![name], other![name]];
-  }
-  const [shownBefore, shownAfter] = [before, after].map((value) =>
-    typeof value === 'string' ? value : (JSON.stringify(value) ?? ''),
-  );
-  const isShort = shownBefore!.length <= SHOWN_MAX && shownAfter!.length <= SHOWN_MAX;
-  return name !== '' && isShort ? { kind: 'setting', name, before: shownBefore!, after: shownAfter! } : undefined;
-}
-
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
-function linesOf(old: string, now: string): number {
-  const [before, after] = [old.split('\n'), now.split('\n')];
-  return missing(after, before) || missing(before, after);
-}
-
-/** How many of `lines` the others do not have. */
-function missing(lines: readonly string[], others: readonly string[]): number {
-  const left = new Map<string, number>();
-  for (const line of others) left.set(line, (left.get(line) ?? 0) + 1);
-  return lines.filter((line) => {
-    const n = left.get(line) ?? 0;
-    left.set(line, n - 1);
-    return n <= 0;
-  }).length;
 }

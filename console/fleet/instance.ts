@@ -1,13 +1,16 @@
 /** One instance of a service, put together from its keys, the record of its agent, and what operators have decided. */
 
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { isUsable, mergeRecords } from '../../model/services/catalog.ts';
 import type { FailedCheck, FailureRecord } from '../../model/services/failure.ts';
-import { scalarText } from '../../model/json.ts';
-import { type Bytes, toText } from '../store/bytes.ts';
+import { formatEndpoint, readWeightAttribute, type ServiceState } from '../../model/services/instance.ts';
+import type { InstanceRecord } from '../../model/services/layout.ts';
+import type { Override } from '../../model/services/override.ts';
+import type { Bytes } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
-import type { Decision } from '../store/overrides.ts';
-import { objectOf } from './records.ts';
 
-export type State = 'up' | 'starting' | 'failing' | 'draining' | 'maintenance';
+/** `invalid`: the instance has keys, but no output can read any of them. */
+export type State = ServiceState | 'invalid';
 
 export interface Instance {
   readonly id: string;
@@ -24,6 +27,10 @@ export interface Instance {
   /** The attribute `release` or `version`. */
   readonly release: string | undefined;
   readonly state: State;
+  /** An override drains the instance, but no agent has applied it, so the instance still receives traffic. */
+  readonly isOverridePending: boolean;
+  /** Its records that agents and clients ignore. */
+  readonly errors: readonly { readonly key: Bytes; readonly reason: string }[];
   /** Since when it fails, in milliseconds since 1970. */
   readonly since: number | undefined;
   /** What its failing checks say. */
@@ -37,85 +44,57 @@ export interface Instance {
   readonly turns: number;
 }
 
-/** What is known of an instance from one key. */
-export interface Part {
-  readonly id: string;
-  readonly pair: Pair;
-  readonly kind: 'registered' | 'failure' | 'decision';
-  readonly document: Document | undefined;
-  readonly failure: FailureRecord | undefined;
-  readonly decision: Decision | undefined;
-}
+/** One key of an instance. */
+export type Part = { readonly id: string; readonly pair: Pair } & (
+  | { readonly kind: 'instance'; readonly record: InstanceRecord | InvalidRecord }
+  | { readonly kind: 'override'; readonly record: Override | InvalidRecord }
+  | { readonly kind: 'failure'; readonly record: FailureRecord }
+);
 
-interface Document {
-  readonly address: string;
-  readonly state: State;
-  readonly weight: number | undefined;
-  readonly tags: readonly string[];
-  readonly attrs: Readonly<Record<string, string>>;
-  readonly addresses: Readonly<Record<string, string>>;
-}
-
-const STATES: ReadonlySet<unknown> = new Set<State>(['up', 'starting', 'failing', 'draining', 'maintenance']);
-
-/** Reads a value of the layout `json`. Undefined: the value is an address, or something else. */
-export function documentOf(pair: Pair): Document | undefined {
-  if (!pair.value.startsWith('{')) return undefined;
-  const found = objectOf(pair) as Readonly<Record<string, unknown>> | undefined;
-  if (found === undefined) return undefined;
-  const { ip, port, state, weight, tags, attrs, addresses } = found;
-  const host = scalarText(ip);
-  return {
-    address: `${host.includes(':') ? `[${host}]` : host}:${scalarText(port)}`,
-    state: STATES.has(state) ? (state as State) : 'up',
-    weight: typeof weight === 'number' ? weight : undefined,
-    tags: Array.isArray(tags) ? tags.map(scalarText) : [],
-    attrs: texts(attrs),
-    addresses: texts(addresses),
-  };
-}
-
-function texts(found: unknown): Record<string, string> {
-  if (typeof found !== 'object' || found === null) return {};
-  return Object.fromEntries(Object.entries(found).map(([name, value]) => [name, scalarText(value)]));
-}
-
-/** `parts` are all of one instance. */
-export function instanceOf(id: string, parts: readonly Part[], turns: number): Instance {
-  const registered = parts.filter(({ kind }) => kind === 'registered');
-  const document = registered.find((part) => part.document !== undefined)?.document;
-  const failure = parts.find((part) => part.failure !== undefined)?.failure;
-  const decision = parts.find((part) => part.decision !== undefined)?.decision;
-  const { attrs = {}, state = registered.length > 0 ? 'up' : undefined } = document ?? {};
-  const plainAddress = registered.map(({ pair }) => toText(pair.value) ?? '')[0];
+export function buildInstance(id: string, parts: readonly Part[], turns: number): Instance {
+  const records: InstanceRecord[] = [];
+  const errors: Instance['errors'][number][] = [];
+  let failure: FailureRecord | undefined;
+  let override: Override = {};
+  for (const { kind, record, pair } of parts) {
+    if (record instanceof InvalidRecord) errors.push({ key: pair.key, reason: record.reason });
+    else if (kind === 'instance') records.push(record);
+    else if (kind === 'override') override = record;
+    else failure = record;
+  }
+  const pairs = parts.flatMap(({ kind, pair }) => (kind === 'instance' ? pair : []));
+  const [record] = mergeRecords(records);
+  const instance = record?.instance;
+  const { attrs = {}, addresses = {}, tags = [] } = instance ?? {};
+  const receivesTraffic = instance !== undefined && isUsable(instance);
+  let state: State;
+  // A held instance is registered as usable although it is failing.
+  if (receivesTraffic) state = failure === undefined ? 'up' : 'failing';
+  else if (instance === undefined && pairs.length > 0) state = 'invalid';
+  else state = override.state ?? instance?.state ?? 'failing';
   const colon = id.indexOf(':');
   return {
     id,
     // The id begins with the name of the agent, so that an instance has one host whether it fails or not.
     host: colon > 0 ? id.slice(0, colon) : failure?.host || undefined,
     zone: attrs.zone ?? failure?.zone,
-    address: document?.address ?? plainAddress ?? (failure?.address || id),
-    addresses: document?.addresses ?? {},
-    weight: document && weightOf(document),
-    tags: document?.tags ?? [],
+    address: instance === undefined ? failure?.address || id : formatEndpoint(instance),
+    addresses,
+    // The stored weight of an unusable instance is 0, so show the one that it will have again.
+    weight: record?.layout !== 'json' ? undefined : receivesTraffic ? instance.weight : readWeightAttribute(attrs),
+    tags,
     attrs,
     release: attrs.release ?? attrs.version,
-    // An instance that is held is registered as usable. An operator's decision hides what its checks say.
-    state: decision ?? (failure !== undefined && (state ?? 'up') === 'up' ? 'failing' : (state ?? 'failing')),
+    state,
+    isOverridePending: receivesTraffic && override.state !== undefined,
+    errors,
     since: timeOf(failure?.since),
     checks: failure?.checks ?? [],
     held: failure?.held === true,
-    lease: registered[0]?.pair.lease ?? '0',
-    keys: registered.map(({ pair }) => pair.key),
+    lease: pairs[0]?.lease ?? '0',
+    keys: pairs.map(({ key }) => key),
     turns,
   };
-}
-
-/** A document has the weight 0 while the instance is out of use. What it will have again is in the attribute. */
-function weightOf({ state, weight, attrs }: Document): number | undefined {
-  if (state === 'up') return weight;
-  const own = Number(attrs.weight ?? 1);
-  return Number.isInteger(own) && own >= 0 ? own : 1;
 }
 
 export function timeOf(iso: string | undefined): number | undefined {

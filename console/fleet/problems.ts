@@ -13,7 +13,7 @@ import { files, followFiles, nameOf, type RenderedFile } from './files.ts';
 import { cluster, followMembers } from './members.ts';
 import { moment, type Phrase, phrase, plain, span, type Values } from './phrase.ts';
 import { keysRead } from './records.ts';
-import { findingOf, refusalOf } from './said.ts';
+import { describeError, findingOf, refusalOf } from './said.ts';
 import { followServices, isFlapping, type Service, services } from './services.ts';
 
 export type Kind = 'store' | 'service' | 'file';
@@ -172,9 +172,11 @@ function serviceProblem(service: Service, facts: Facts): Problem | undefined {
   }
   const failing = instances.filter(({ state }) => state === 'failing');
   if (failing.length === 0) {
-    if (!instances.some(isFlapping)) return undefined;
-    const sentence = phrase(t('*{name} comes and goes*'), { name });
-    return { ...common, level: 'warn', since: undefined, title: plain(sentence), sentence: ended(sentence), why: '' };
+    const [error] = instances.flatMap(({ errors }) => errors);
+    if (error === undefined && !instances.some(isFlapping)) return undefined;
+    const sentence = phrase(error ? t('*{name} has an invalid record*') : t('*{name} comes and goes*'), { name });
+    const why = error ? describeError(error) : '';
+    return { ...common, level: 'warn', since: undefined, title: plain(sentence), sentence: ended(sentence), why };
   }
   const times = failing.flatMap(({ since }) => since ?? []);
   const since = times.length === 0 ? undefined : Math.min(...times);

@@ -1,11 +1,10 @@
 /** What agents report beside the services (`model/`): why instances fail, and which keys services read. */
 
 import { computed } from '@preact/signals';
-import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../../model/services/failure.ts';
-import { isString } from '../../model/json.ts';
-import { READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
+import { FAILURES_PREFIX } from '../../model/services/failure.ts';
+import { isString, objectOf } from '../../model/json.ts';
+import { READS_PREFIX } from '../../model/services/reads.ts';
 import { type Bytes, fromText, toText } from '../store/bytes.ts';
-import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
 import { shared } from '../store/shared.ts';
 
@@ -31,28 +30,14 @@ export function placeOf(root: Bytes, key: Bytes): { readonly name: string; reado
   return rest === undefined || slash <= 0 ? undefined : { name: rest.slice(0, slash), id: rest.slice(slash + 1) };
 }
 
-/** Undefined if the value is not a record: anybody may write such a key. */
-export function failureOf(pair: Pair): FailureRecord | undefined {
-  return readFailure(toText(pair.value) ?? '');
-}
-
 /** The keys that the instances of a service say they read, by the name of the service; with a slash at the end, all below. */
 export const keysRead = computed(() => {
   const found = new Map<string, readonly string[]>();
   for (const pair of reads.pairs.value.values()) {
     const name = placeOf(READS, pair.key)?.name;
-    const keys = (objectOf(pair) as Partial<ReadsRecord> | undefined)?.keys;
+    const { keys } = objectOf(toText(pair.value) ?? '');
     if (name === undefined || !Array.isArray(keys)) continue;
     found.set(name, [...new Set([...(found.get(name) ?? []), ...keys.filter(isString)])]);
   }
   return found;
 });
-
-export function objectOf({ value }: Pair): object | undefined {
-  try {
-    const found: unknown = JSON.parse(toText(value) ?? '');
-    return typeof found === 'object' && found !== null && !Array.isArray(found) ? found : undefined;
-  } catch {
-    return undefined;
-  }
-}

@@ -1,33 +1,17 @@
 /** What checks and programs say, in one line for people. Their full words are shown beside it. */
 import type { FailedCheck } from '../../model/services/failure.ts';
+import { shown } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
 import type { Instance } from './instance.ts';
 
 /** The port that refuses connections, if that is what the check found. */
-const refusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
-
-/** For a list of instances. */
-export function wordsOf({ output }: FailedCheck): string {
-  const port = refusedPort(output);
-  return port === undefined ? output : t('refuses port {port}', { port });
-}
+export const refusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
 
 /** As a sentence of its own. */
 export function findingOf({ check, output }: FailedCheck): string {
   const port = refusedPort(output);
   return port === undefined ? `${check}: ${output}` : t('The check finds nothing on port {port}.', { port });
-}
-
-/** What most of the instances say; '' if no agent has told it. */
-export function saidBy(instances: readonly Instance[]): string {
-  const said = new Map<string, number>();
-  for (const { checks } of instances) {
-    if (checks[0] === undefined) continue;
-    const words = wordsOf(checks[0]);
-    said.set(words, (said.get(words) ?? 0) + 1);
-  }
-  return [...said].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
 }
 
 /** Why the new content of a file was refused, in one sentence. */
@@ -60,3 +44,5 @@ export function gistOf(message: string): string {
     .replace(/\.$/, '');
   return line.length > GIST_MAX ? `${line.slice(0, GIST_MAX)}…` : line;
 }
+
+export const describeError = ({ key, reason }: Instance['errors'][number]): string => `${shown(key)}: ${reason}`;

@@ -3,17 +3,20 @@
  * only the services anew that it concerns. Remembers for ten minutes what came and went.
  */
 import { computed, effect, signal, untracked } from '@preact/signals';
-import { FAILURES_PREFIX } from '../../model/services/failure.ts';
-import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
+import { DEFAULT_PREFIXES, readInstance } from '../../model/services/layout.ts';
+import { OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
 import { setting } from '../parts/settings.ts';
-import { type Bytes, fromText } from '../store/bytes.ts';
+import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Change } from '../store/live.ts';
 import { Mirror } from '../store/mirror.ts';
-import { decisionOf, followOverrides, mirror as overrides } from '../store/overrides.ts';
+import { followOverrides, mirror as overrides } from '../store/overrides.ts';
 import { shared } from '../store/shared.ts';
-import { documentOf, type Instance, instanceOf, type Part } from './instance.ts';
-import { failureOf, failures, followRecords, placeOf } from './records.ts';
+import { buildInstance, type Instance, type Part } from './instance.ts';
+import { failures, followRecords, placeOf } from './records.ts';
 
 export type { Instance, State } from './instance.ts';
 
@@ -35,7 +38,7 @@ const PAGE = 1000;
 
 const saved = setting('services');
 /** Below them, the registrator writes `<name>/<id>`. */
-export const prefixes = signal((saved.read() ?? '/services /catalog').split(' '));
+export const prefixes = signal<readonly string[]>(saved.read()?.split(' ') ?? Object.values(DEFAULT_PREFIXES));
 export const mirror = new Mirror(PAGE);
 
 export function setPrefixes(text: string): void {
@@ -75,9 +78,8 @@ function notice(changes: readonly Change[]): void {
   const now = Date.now();
   const nextTurns = new Map(turns.peek());
   const nextGone = new Map(gone.peek());
-  const isUp = (pair: Pair | undefined) => pair !== undefined && (documentOf(pair)?.state ?? 'up') === 'up';
   for (const { type, pair, previous } of changes) {
-    const place = registeredPlace(pair.key);
+    const place = read(pair, 'instance');
     if (place === undefined) continue;
     const isTurn = (type === 'put' && isUp(pair)) !== isUp(previous);
     if (isTurn) nextTurns.set(pair.key, [...(nextTurns.get(pair.key) ?? []), now]);
@@ -87,16 +89,16 @@ function notice(changes: readonly Change[]): void {
   gone.value = nextGone;
 }
 
+function isUp(pair: Pair | undefined): boolean {
+  const part = pair && read(pair, 'instance')?.part;
+  return part?.kind === 'instance' && !(part.record instanceof InvalidRecord) && isUsable(part.record.instance);
+}
+
 function forget(): void {
   const from = Date.now() - WINDOW_MS;
   const recent = [...turns.peek()].map(([name, times]) => [name, times.filter((at) => at > from)] as const);
   if (turns.peek().size > 0) turns.value = new Map(recent.filter(([, times]) => times.length > 0));
   if (gone.peek().size > 0) gone.value = new Map([...gone.peek()].filter(([, at]) => at > from));
-}
-
-function registeredPlace(key: Bytes): { readonly name: string; readonly id: string } | undefined {
-  const root = roots.peek().find((prefix) => key.startsWith(prefix));
-  return root === undefined ? undefined : placeOf(root, key);
 }
 
 interface Place {
@@ -105,27 +107,38 @@ interface Place {
 }
 
 /** A change of one key parses only that one. */
-const parsed = new WeakMap<Pair, Place | null>();
+const parsed = new WeakMap<Pair, Place | undefined>();
 
-function read(pair: Pair, kind: Part['kind'], root: Bytes | undefined): Place | undefined {
-  let place = parsed.get(pair);
-  if (place === undefined) {
-    const found = root === undefined ? registeredPlace(pair.key) : placeOf(root, pair.key);
-    place = found === undefined ? null : { name: found.name, part: partOf(found.id, pair, kind) };
-    parsed.set(pair, place);
-  }
-  return place ?? undefined;
+const ROOTS = { failure: FAILURES_PREFIX, override: OVERRIDES_PREFIX };
+
+function read(pair: Pair, kind: Part['kind']): Place | undefined {
+  if (!parsed.has(pair)) parsed.set(pair, parse(pair, kind));
+  return parsed.get(pair);
 }
 
-function partOf(id: string, pair: Pair, kind: Part['kind']): Part {
-  return {
-    id,
-    pair,
-    kind,
-    document: kind === 'registered' ? documentOf(pair) : undefined,
-    failure: kind === 'failure' ? failureOf(pair) : undefined,
-    decision: kind === 'decision' ? decisionOf(pair) : undefined,
-  };
+function parse(pair: Pair, kind: Part['kind']): Place | undefined {
+  // One prefix may lie within another.
+  const [root] =
+    kind === 'instance'
+      ? roots
+          .peek()
+          .filter((prefix) => pair.key.startsWith(prefix))
+          .sort()
+          .reverse()
+      : [ROOTS[kind]];
+  const place = root === undefined ? undefined : placeOf(root, pair.key);
+  if (place === undefined) return undefined;
+  const { name, id } = place;
+  const text = toLossyText(pair.value);
+  if (kind === 'instance') return { name, part: { id, pair, kind, record: readInstance(`${name}/${id}`, text) } };
+  if (kind === 'override') return { name, part: { id, pair, kind, record: readOverride(text) } };
+  const record = readFailure(text);
+  return record && { name, part: { id, pair, kind, record } };
+}
+
+/** The layout `address` has no key for a drained instance, so its override stands in. No other override does. */
+function provesInstance({ kind, record }: Part): boolean {
+  return kind !== 'override' || (!(record instanceof InvalidRecord) && record.state !== undefined);
 }
 
 /** The names of the last time in their order: with thousands, sorting takes longer than everything else. */
@@ -135,20 +148,19 @@ let before = new Map<string, { readonly parts: readonly Part[]; readonly times: 
 
 export const services = computed((): readonly Service[] => {
   const parts = new Map<string, Part[]>();
-  const add = (pairs: Iterable<Pair>, kind: Part['kind'], root?: Bytes) => {
+  const add = (pairs: Iterable<Pair>, kind: Part['kind']) => {
     for (const pair of pairs) {
-      const place = read(pair, kind, root);
+      const place = read(pair, kind);
       if (place === undefined) continue;
-      // An override that only sets a weight, or a value that is no record, makes no instance.
-      if (kind !== 'registered' && place.part.failure === undefined && place.part.decision === undefined) continue;
       const list = parts.get(place.name);
+      if (!provesInstance(place.part) && !list?.some(({ id }) => id === place.part.id)) continue;
       if (list === undefined) parts.set(place.name, [place.part]);
       else list.push(place.part);
     }
   };
-  add(mirror.pairs.value.values(), 'registered');
-  add(failures.pairs.value.values(), 'failure', fromText(FAILURES_PREFIX));
-  add(overrides.pairs.value.values(), 'decision', fromText(OVERRIDES_PREFIX));
+  add(mirror.pairs.value.values(), 'instance');
+  add(failures.pairs.value.values(), 'failure');
+  add(overrides.pairs.value.values(), 'override');
   for (const name of gone.value.keys()) if (!parts.has(name)) parts.set(name, []);
   const next: typeof before = new Map();
   for (const [name, list] of parts) {
@@ -180,7 +192,7 @@ function serviceOf(name: string, parts: readonly Part[]): Service {
   const byId = new Map<string, Part[]>();
   for (const part of parts) byId.set(part.id, [...(byId.get(part.id) ?? []), part]);
   const instances = [...byId]
-    .map(([id, own]) => instanceOf(id, own, Math.max(...own.map(turnsOf))))
+    .map(([id, own]) => buildInstance(id, own, Math.max(...own.map(turnsOf))))
     .sort((a, b) => order(a.address, b.address) || order(a.id, b.id));
   const tags = [...new Set(instances.flatMap((instance) => instance.tags))];
   return { name, instances, tags, goneAt: instances.length === 0 ? gone.value.get(name) : undefined };

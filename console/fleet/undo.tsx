@@ -6,7 +6,7 @@ import { DiffView, useDifference } from '../parts/diff-view.tsx';
 import { Wrong } from '../parts/wrong.tsx';
 import { type Bytes, shown, toText } from '../store/bytes.ts';
 import { deleteCommands, saveCommands } from '../store/commands.ts';
-import { deleteKey, saveKey } from '../store/keys.ts';
+import { deleteKey, saveKey } from '../store/save-key.ts';
 import { StoreError } from '../store/session.ts';
 import { t } from '../text/text.ts';
 import { when } from '../text/when.ts';

@@ -3,6 +3,7 @@ import { useMemo } from 'preact/hooks';
 import { visible } from '../store/bytes.ts';
 import { count, t } from '../text/text.ts';
 import { type Difference, difference, type Line } from './diff.ts';
+import './diff-view.css';
 
 const SIGNS = { add: '+', del: '−', same: '', gap: '' } as const;
 

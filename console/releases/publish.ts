@@ -22,9 +22,9 @@ import {
   readRelease,
 } from '../../model/releases/release.ts';
 import { recordedValues, valuesByKey, type Way, wayTo } from '../../model/releases/released-values.ts';
-import { ownName } from '../store/author.ts';
 import { type Bytes, fromText, prefixEnd, shown, toText } from '../store/bytes.ts';
 import { type Pair, pairOf, readAll, readKey, type WirePair } from '../store/keys.ts';
+import { ownName } from '../store/own-name.ts';
 import { rpc, StoreError, session } from '../store/session.ts';
 import { deletion, mustBeOf } from '../store/txn-parts.ts';
 import { size, t } from '../text/text.ts';

@@ -1,22 +1,6 @@
-/** Who changed a key, and the name that this browser gives with changes while the store has no users. */
-import { signal } from '@preact/signals';
-import { setting } from '../parts/settings.ts';
+/** Who changed a key. */
 import type { Pair } from './keys.ts';
-import { rpc, signWith } from './session.ts';
-
-const stored = setting('name');
-
-/** '': the person wants to give none; undefined: nobody has been asked yet. */
-export const ownName = signal(stored.read());
-signWith(() => ownName.value ?? '');
-
-/** Characters, so that the name has no more bytes than the store takes. */
-export const NAME_MAX = 40;
-
-export function chooseName(name: string): void {
-  ownName.value = name.trim();
-  stored.write(ownName.value);
-}
+import { rpc } from './session.ts';
 
 export interface Author {
   readonly time: Date;
@@ -33,12 +17,7 @@ interface WireAuthor {
   readonly reason?: string;
 }
 
-/** Who wrote the value of `pair`; undefined if the store does not know. */
-export async function authorOf(pair: Pair): Promise<Author | undefined> {
-  return (await authorsOf([pair]))[0];
-}
-
-/** The same for at most 1,000 pairs, in their order. */
+/** The authors of at most 1,000 pairs, in their order; undefined where the store does not know. */
 export async function authorsOf(pairs: readonly Pair[]): Promise<(Author | undefined)[]> {
   const changes = pairs.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
   const { authors = [] } = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', { changes });

@@ -3,6 +3,7 @@
 export type Bytes = string;
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
 /** Such text is its own UTF-8; most keys are. */
@@ -28,6 +29,9 @@ export function toText(bytes: Bytes): string | undefined {
     return undefined;
   }
 }
+
+/** Replaces invalid bytes, as agents and clients do when they read a record. */
+export const toLossyText = (bytes: Bytes): string => toText(bytes) ?? lenient.decode(toUint8(bytes));
 
 /** Characters that are invisible, or that change the order of the text around them. */
 const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;

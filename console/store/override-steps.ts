@@ -1,12 +1,11 @@
 /** Changes what operators have decided for single instances. */
-import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { type Override, OVERRIDES_PREFIX, readOverride, writeOverride } from '../../model/services/override.ts';
 import { type Bytes, fromText } from './bytes.ts';
 import { type Commands, deleteCommands, saveCommands } from './commands.ts';
-import { deleteKey, saveKey } from './keys.ts';
-import { type Fields, mirror, objectIn } from './overrides.ts';
+import { mirror, readEffectiveOverride } from './overrides.ts';
+import { deleteKey, saveKey } from './save-key.ts';
 import { StoreError } from './session.ts';
-
-export const WEIGHT_MAX = 65_535;
 
 /** A change of an override. Without a value, its key is deleted. */
 export interface Step {
@@ -16,13 +15,12 @@ export interface Step {
   readonly modRevision: number;
 }
 
-/** Changes what is decided for the instance `<name>/<id>`. A field that `change` does not name stays. */
-export function stepTo(instance: string, change: Fields): Step {
+/** `instance` is `<name>/<id>`. Keeps the fields that `change` does not name, unless the stored override is invalid. */
+export function planOverride(instance: string, change: Override): Step {
   const key = fromText(OVERRIDES_PREFIX + instance);
   const pair = mirror.pairs.value.get(key);
-  // JSON leaves out what is undefined.
-  const text = JSON.stringify({ ...objectIn(pair?.value), ...change });
-  return { key, value: text === '{}' ? undefined : fromText(text), modRevision: pair?.modRevision ?? 0 };
+  const text = writeOverride({ ...readEffectiveOverride(pair?.value), ...change });
+  return { key, value: text === undefined ? undefined : fromText(text), modRevision: pair?.modRevision ?? 0 };
 }
 
 export function stepCommands({ key, value, modRevision }: Step, reason = ''): Commands {
@@ -32,6 +30,8 @@ export function stepCommands({ key, value, modRevision }: Step, reason = ''): Co
 export async function take({ key, value, modRevision }: Step, reason = ''): Promise<void> {
   // There is nothing to take back.
   if (value === undefined && modRevision === 0) return;
+  const override = readOverride(value ?? '{}');
+  if (override instanceof InvalidRecord) throw new StoreError(400, { error: override.reason });
   const { ok } = await (value === undefined
     ? deleteKey(key, modRevision, reason)
     : saveKey(key, value, modRevision, reason));

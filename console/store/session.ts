@@ -67,7 +67,7 @@ export async function loadSession(): Promise<void> {
   if (accepts(next) && JSON.stringify(next) !== JSON.stringify(session.value)) session.value = next;
 }
 
-/** The name given with changes; see author.ts. */
+/** The name given with changes; see own-name.ts. */
 let nameOf = (): string => '';
 
 export function signWith(name: () => string): void {

@@ -1,6 +1,7 @@
 /** Where else a key stands at the same place: `/config/staging/app/port` beside `/config/prod/app/port`. */
 import { type Bytes, prefixEnd, toText } from './bytes.ts';
-import { readChildren, readPrefix } from './keys.ts';
+import { readChildren } from './children.ts';
+import { readPrefix } from './keys.ts';
 
 export interface Sibling {
   readonly key: Bytes;

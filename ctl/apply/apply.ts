@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { APPLY_PREFIX } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
@@ -19,7 +20,7 @@ import { integer } from '../v3/numbers.ts';
 import { showConflicts } from './conflicts.ts';
 import { type Decision, decide } from './decide.ts';
 import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
-import { OWN_PREFIX, Ownership } from './ownership.ts';
+import { Ownership } from './ownership.ts';
 import { nameOf, publishRelease } from '../releases/publication.ts';
 import { showOutcome } from '../releases/publish-report.ts';
 import { publishAgain, startTrial } from '../releases/publishing.ts';
@@ -81,9 +82,12 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   checkTrial(context, flags);
   const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
   const wanted = await readFolder(args[0]!, prefix, flags);
-  const reserved = wanted.find(({ key }) => key.startsWith(OWN_PREFIX));
+  const reserved = wanted.find(({ key }) => key.startsWith(APPLY_PREFIX));
   if (reserved !== undefined) {
-    throw new CommandError(`${shownKey(reserved.key)}: keys below ${OWN_PREFIX} are Roster's own`, Exit.INVALID_INPUT);
+    throw new CommandError(
+      `${shownKey(reserved.key)}: keys below ${APPLY_PREFIX} are Roster's own`,
+      Exit.INVALID_INPUT,
+    );
   }
   if (wanted.length === 0 && flags.prune === true && flags.force !== true && flags.plan !== true) {
     const failure = new CommandError(`${args[0]!} has no files: nothing was deleted`);

@@ -1,10 +1,10 @@
 /** diff: compares two prefixes, one prefix at two revisions, or a folder with a prefix. Exit codes are those of diff. */
 import type { Command } from 'commander';
-import { isOwnRecord } from '../../client/history/past-changes.ts';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
+import { isOwnRecord } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';

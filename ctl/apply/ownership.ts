@@ -13,9 +13,6 @@ import type { Context } from '../context.ts';
 import { pagesOf } from '../keys/pages.ts';
 import type { Change } from '../state/changes.ts';
 
-/** Keys with this prefix belong to Roster's own programs. */
-export const OWN_PREFIX: ByteString = '/roster/';
-
 export interface Owned {
   /** SHA-256 of the value. */
   hash: string;

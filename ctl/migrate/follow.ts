@@ -8,8 +8,8 @@ import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { DeleteRangeRequest, EventType, PutRequest } from '../../core/wire/messages.ts';
+import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { Batches, OP_BYTES, type Sized } from '../state/batches.ts';
-import { MARK_PREFIX } from './mark.ts';
 import { count, type Migration } from './migration.ts';
 import { reasonsOf } from './origins.ts';
 import { renamedKey } from './side.ts';
@@ -163,7 +163,7 @@ async function stepsOf({ from, to, opsMax }: Migration, items: readonly WatchIte
   for (const [i, item] of received.entries()) {
     const step: Step = { revision: item.revision, changes: new Map(), bytes: 0, reason: reasons[i] };
     for (const event of item.events) {
-      if (event.kv!.key.startsWith(MARK_PREFIX)) continue;
+      if (event.kv!.key.startsWith(MIGRATION_PREFIX)) continue;
       const key = renamedKey(from, to.prefix, event.kv!.key);
       const change = { key, event, bytes: key.length + event.kv!.value.length + OP_BYTES };
       step.changes.set(key, change);

@@ -8,13 +8,11 @@ import { type ByteString, bytesEqual, fromByteString, toBase64 } from '../../cor
 import { defaults } from '../../core/wire/binary.ts';
 import { Compare, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest } from '../../core/wire/messages.ts';
 import { objectOf } from '../../model/json.ts';
+import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError } from '../context.ts';
 import { shownKey } from '../state/change-text.ts';
 import { patiently } from './patience.ts';
 import type { Side } from './side.ts';
-
-/** Keys with this prefix are not copied, compared or deleted. */
-export const MARK_PREFIX: ByteString = 'rosterctl-migration/';
 
 export interface Standing {
   /** Cluster id and prefix of the source. */
@@ -34,7 +32,7 @@ export class Mark {
 
   private constructor(side: Side) {
     this.#side = side;
-    this.#key = MARK_PREFIX + side.prefix;
+    this.#key = MIGRATION_PREFIX + side.prefix;
   }
 
   /** Reads the record from the target; `standing` is undefined if no migration is in progress. */

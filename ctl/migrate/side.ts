@@ -8,11 +8,11 @@ import type { Client, KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
+import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readCredentials, readTls } from '../credentials.ts';
 import { type KeyRange, pagesOf } from '../keys/pages.ts';
 import { textPrefix } from '../v3/key-range.ts';
-import { MARK_PREFIX } from './mark.ts';
 import { patiently } from './patience.ts';
 
 export interface Side {
@@ -72,7 +72,7 @@ export interface PairsPage {
 /** All pairs at one revision (0 for the current one), without the progress record, and renamed to `prefix`. */
 export async function* pairsOf(side: Side, revision: number, prefix = side.prefix): AsyncGenerator<PairsPage, void> {
   for await (const { kvs, left } of pagesOf(side.client, side.range, revision, side.call)) {
-    const pairs = kvs.filter(({ key }) => !key.startsWith(MARK_PREFIX));
+    const pairs = kvs.filter(({ key }) => !key.startsWith(MIGRATION_PREFIX));
     const renamed =
       prefix === side.prefix ? pairs : pairs.map((pair) => ({ ...pair, key: renamedKey(side, prefix, pair.key) }));
     yield { pairs: renamed, left };
@@ -90,8 +90,8 @@ export async function lookAt({
 }: Side): Promise<{ revision: number; keys: number; cluster: bigint }> {
   const countOf = (keys: KeyRange) => patiently(call.signal, () => client.range({ ...keys, count_only: true }, call));
   const { header, count } = await countOf(range);
-  const marks = await countOf(prefixRange(fromByteString(MARK_PREFIX)));
-  const within = range.key <= MARK_PREFIX && (range.range_end === '\0' || MARK_PREFIX < range.range_end);
+  const marks = await countOf(prefixRange(fromByteString(MIGRATION_PREFIX)));
+  const within = range.key <= MIGRATION_PREFIX && (range.range_end === '\0' || MIGRATION_PREFIX < range.range_end);
   return {
     revision: header?.revision ?? 0,
     keys: within ? count - marks.count : count,

@@ -4,6 +4,7 @@ import { prefixRange } from '../../client/key.ts';
 import { type ByteString, bytesEqual, fromByteString } from '../../core/util/bytes.ts';
 import type { Schema } from '../../lib/formats/schema/schema.ts';
 import { nearestPrefix, SCHEMAS_PREFIX, unfitPrefix } from '../../model/schemas/schema.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
@@ -16,7 +17,7 @@ import { Misfits, schemaPrefixes, storedSchema } from './schema-check.ts';
 import { readSchemaFile } from './schema-file.ts';
 
 /** Where the registrator writes by default, in each layout that has a default. */
-const SERVICE_PREFIXES = ['/services/', '/catalog/', '/skydns/'];
+const SERVICE_PREFIXES = [...Object.values(DEFAULT_PREFIXES), '/skydns'].map((prefix) => `${prefix}/`);
 
 interface SchemaFlags {
   plan?: boolean;

@@ -1,5 +1,35 @@
-/**
- * Where operators change services of any agent: a key below this prefix has `<name>/<id>` and a document with state or
- * weight. The console writes them, so this file imports nothing.
- */
+/** An override changes the state or weight of an instance from anywhere. The agent of the instance applies it. */
+import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { isIntegerUpTo, isOneOf } from '../json.ts';
+
+/** Followed by `<name>/<id>`. */
 export const OVERRIDES_PREFIX = '/_roster/overrides/';
+export const OVERRIDE_WEIGHT_MAX = 65_535;
+
+const STATES = ['draining', 'maintenance'] as const;
+export type OverrideState = (typeof STATES)[number];
+
+/** Do not add a field: agents of 0.2.0 ignore the whole override if it has an unknown one. */
+export interface Override {
+  readonly state?: OverrideState | undefined;
+  /** Replaces the attribute `weight`. */
+  readonly weight?: number | undefined;
+}
+
+export function readOverride(text: string): Override | InvalidRecord {
+  const fields = parseObject(text);
+  if (fields instanceof InvalidRecord) return fields;
+  const { state, weight, ...others } = fields;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) return new InvalidRecord(`unknown field ${JSON.stringify(unknown.slice(0, 100))}`);
+  if (state !== undefined && !isOneOf(state, STATES)) return rejectField('state', STATES.join(' or '));
+  if (weight !== undefined && !isIntegerUpTo(weight, OVERRIDE_WEIGHT_MAX)) {
+    return rejectField('weight', `an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`);
+  }
+  return { state, weight };
+}
+
+/** Returns undefined if nothing is overridden, in which case the key is deleted. */
+export function writeOverride({ state, weight }: Override): string | undefined {
+  return state === undefined && weight === undefined ? undefined : JSON.stringify({ state, weight });
+}

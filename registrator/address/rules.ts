@@ -4,7 +4,7 @@
  */
 
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net';
-import { isInstanceAddress } from '../../client/discovery/instance.ts';
+import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import { type HostAddress, isLinkLocal, isLoopback, isWildcard } from './host.ts';
 
 export type AddressRule =

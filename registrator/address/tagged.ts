@@ -1,6 +1,6 @@
 /** Further addresses of a service by a tag, like `lan` and `wan`, for clients in different networks. */
 import { isIP } from 'node:net';
-import { formatPlace } from '../service.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
 import {
   type AddressContext,
   type AddressRule,
@@ -30,13 +30,13 @@ export function taggedPlaces(reach: Reach, rules: TaggedRules, context: AddressC
   const found: Record<string, string> = {};
   for (const [tag, list] of Object.entries(rules)) {
     const place = choosePlaces(reach, list, context)?.places[0];
-    if (place !== undefined) found[tag] = formatPlace(place);
+    if (place !== undefined) found[tag] = formatEndpoint(place);
   }
   return found;
 }
 
 /** Completes an address that may lack its port. */
 export function withPort(address: string, port: number): string {
-  if (isIP(address) !== 0) return formatPlace({ ip: address, port });
+  if (isIP(address) !== 0) return formatEndpoint({ ip: address, port });
   return /:\d+$/.test(address) ? address : `${address}:${port}`;
 }

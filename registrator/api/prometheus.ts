@@ -3,9 +3,8 @@
  * discovery.
  */
 import { Hono } from 'hono';
-import type { Instance } from '../../client/discovery/instance.ts';
+import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import type { Catalog } from '../catalog/catalog.ts';
-import { formatPlace } from '../service.ts';
 
 /** Limit on the wait for the first list of services, in milliseconds. */
 const LIST_WAIT_MS = 5_000;
@@ -27,7 +26,7 @@ export function prometheusTargets(catalog: Catalog): Hono {
         (service === undefined || name === service) &&
         (tag === undefined || tags.includes(tag)),
     );
-    const targets = found.map((instance) => ({ targets: [formatPlace(instance)], labels: labelsOf(instance) }));
+    const targets = found.map((instance) => ({ targets: [formatEndpoint(instance)], labels: labelsOf(instance) }));
     return context.body(`${JSON.stringify(targets)}\n`, 200, { 'content-type': 'application/json' });
   });
   return app;

@@ -4,7 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../client/api.ts';
-import { type Instance, readInstance } from '../../client/discovery/instance.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -12,6 +13,7 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import { readInstance } from '../../model/services/layout.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { addressHex } from '../dns/address-hex.ts';
 
@@ -40,7 +42,7 @@ export class Catalog {
   readonly #byLabel = new Map<string, Set<Listed>>();
   /** By address as {@link addressHex}. */
   readonly #byAddress = new Map<string, Set<Listed>>();
-  readonly #skipped = new SkippedKeys((key, count) => this.#log.warn({ key, count }, 'invalid service record skipped'));
+  readonly #skipped = new SkippedKeys((skipped) => this.#log.warn(skipped, 'invalid service record skipped'));
   #running: Promise<void> | undefined;
   #revision = 0;
   #firstRevision = 0;
@@ -166,10 +168,16 @@ export class Catalog {
 
   #apply(kv: KeyValue, deleted: boolean, revision: number): void {
     const key = byteStringToUtf8(kv.key);
-    const read = deleted ? undefined : readInstance(this.root, key, Buffer.from(kv.value).toString('utf8'));
-    this.#skipped.set(key, !deleted && read === undefined);
+    const read = deleted
+      ? undefined
+      : readInstance(key.slice(this.root.length), Buffer.from(kv.value).toString('utf8'));
+    this.#skipped.set(key, read instanceof InvalidRecord ? read.reason : undefined);
     const revisions = { created: kv.create_revision, modified: kv.mod_revision };
-    this.#set(key, read === undefined ? undefined : { ...read, ...revisions }, revision);
+    this.#set(
+      key,
+      read === undefined || read instanceof InvalidRecord ? undefined : { ...read.instance, ...revisions },
+      revision,
+    );
   }
 
   #set(key: string, instance: Listed | undefined, revision: number): void {

@@ -1,6 +1,7 @@
 /** Flags for the names, addresses and keys of services, which the agent and `exec` share. */
 import { type Command, Option } from 'commander';
 import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../address/rules.ts';
 import type { AgentOptions } from '../agent.ts';
 import { splitList } from '../metadata/settings.ts';
@@ -36,7 +37,11 @@ export function addServiceFlags(command: Command): Command {
     .option('--allow-loopback', 'also register loopback addresses, which only this host can reach')
     .option('--tags <list>', 'comma-separated tags for every service', splitList)
     .optionsGroup('Keys:')
-    .option('--prefix <prefix>', 'prefix in the address layout, <prefix>/<name>/<id> = ip:port', '/services')
+    .option(
+      '--prefix <prefix>',
+      'prefix in the address layout, <prefix>/<name>/<id> = ip:port',
+      DEFAULT_PREFIXES.address,
+    )
     .option(
       '--layout <layout[:place]>',
       `format of the keys and values: ${LAYOUT_NAMES.join(', ')}; may be repeated`,

@@ -1,8 +1,10 @@
 /** Parsers for the values of flags. Their errors say what was expected. */
 
 import { InvalidArgumentError } from 'commander';
-import { isInstanceAddress, normalPrefix } from '../../client/discovery/instance.ts';
 import { parseTcpAddress, type TcpAddress } from '../../lib/http/address.ts';
+import { SYSTEM_PREFIX } from '../../model/prefixes.ts';
+import { isInstanceAddress } from '../../model/services/ip-address.ts';
+import { normalizePrefix } from '../../model/services/layout.ts';
 import type { StopPolicy } from '../agent.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
@@ -73,8 +75,8 @@ export function hostOrDomain(text: string): string {
 
 /** Parses the prefix of keys that belong to users. */
 export function keyPrefix(text: string): string {
-  const prefix = normalPrefix(text);
-  if (prefix !== '' && !/^\/_roster(?:\/|$)/.test(prefix)) return prefix;
+  const prefix = normalizePrefix(text);
+  if (prefix !== '' && !`${prefix}/`.startsWith(SYSTEM_PREFIX)) return prefix;
   throw new InvalidArgumentError('Expected a prefix like /config, which is neither "/" nor below /_roster.');
 }
 

@@ -1,5 +1,6 @@
 /** Shows the services of all hosts in the JSON forms of Consul's catalog and health endpoints. */
-import { type HostCheck, weightOf } from '../../client/discovery/instance.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { type HostCheck, readWeightAttribute } from '../../model/services/instance.ts';
 import type { Listed } from '../catalog/catalog.ts';
 import { DATACENTER, hostCheckView, nodeId, taggedView } from './views.ts';
 
@@ -107,7 +108,7 @@ export const checkView = perInstance((instance) => {
     Name: `Service '${name}' check`,
     Notes: '',
     Output: state,
-    Status: state === 'up' ? 'passing' : 'critical',
+    Status: isUsable({ state }) ? 'passing' : 'critical',
     ServiceID: id,
     ServiceName: name,
     ServiceTags: tags,
@@ -142,7 +143,7 @@ export const nodeCheckViews = perInstance((instance): CheckView[] => {
 
 /** Whether all checks of the service and its node pass. */
 export function isPassing({ state, host }: Listed): boolean {
-  return state === 'up' && (host?.checks ?? []).every(({ status }) => status !== 'warning');
+  return isUsable({ state }) && (host?.checks ?? []).every(({ status }) => status !== 'warning');
 }
 
 /** An entry of `health/service/NAME`. */
@@ -156,7 +157,7 @@ export const healthView = perInstance((instance): object => {
 
 /** The store has the weight 0 while a service is not up. Consul keeps the given one. */
 function weightsView({ state, weight, attrs }: Listed): object {
-  return { Passing: state === 'up' ? weight : weightOf({ state: 'up', attrs }), Warning: 1 };
+  return { Passing: state === 'up' ? weight : readWeightAttribute(attrs), Warning: 1 };
 }
 
 function indexes({ created, modified }: Listed): object {

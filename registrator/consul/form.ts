@@ -3,11 +3,11 @@
  * without underscores. Fields that Roster cannot honour are refused instead of ignored.
  */
 import { z } from 'zod';
+import { formatDefaultId, PROTOCOLS } from '../../model/services/instance.ts';
 import { Refusal } from '../api/refusal.ts';
 import { definedService, type RegistrationForm } from '../api/registration.ts';
 import { NO_PORT } from '../files/definition.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
-import { defaultId, PROTOCOLS } from '../service.ts';
 
 export const CONSUL_STATUSES = ['passing', 'warning', 'critical'] as const;
 
@@ -135,7 +135,7 @@ export const consulForm: RegistrationForm = (body, context, canKeep) => {
   const fields = {
     name: given.name,
     // The ids of different agents must differ in the store. Those of registrator do already.
-    id: known ?? defaultId(context.hostname, alias, port ?? 0, 'tcp'),
+    id: known ?? formatDefaultId(context.hostname, alias, port ?? 0, 'tcp'),
     port: port || NO_PORT,
     protocol,
     ...(address ? { ip: address } : {}),

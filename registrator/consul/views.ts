@@ -1,7 +1,7 @@
 /** Shows services and checks in the JSON forms of Consul's agent API. */
 import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
-import type { HostCheck } from '../../client/discovery/instance.ts';
+import type { HostCheck } from '../../model/services/instance.ts';
 import type { Registered } from '../api/registrations.ts';
 import type { CheckStatus } from '../api/tracked-check.ts';
 import type { Service } from '../service.ts';

@@ -4,7 +4,7 @@
  */
 import { isIPv4 } from 'node:net';
 import { type Answer, encode } from 'dns-packet';
-import type { Instance } from '../../client/discovery/instance.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import { addressHex } from './address-hex.ts';
 
 /** How long resolvers may cache an answer, also a negative one. */

@@ -10,8 +10,8 @@
  */
 import { isIPv4 } from 'node:net';
 import type { Question } from 'dns-packet';
-import type { Instance } from '../../client/discovery/instance.ts';
-import { PROTOCOLS } from '../service.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { type Instance, PROTOCOLS } from '../../model/services/instance.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { reverseHex } from './address-hex.ts';
 import type { Catalog } from '../catalog/catalog.ts';
@@ -102,7 +102,7 @@ export class Zone {
     let isAbove = labels.length === 1 && first.startsWith('_');
     const found: Instance[] = [];
     for (const instance of this.#catalog.named(name)) {
-      if (instance.state !== 'up') continue;
+      if (!isUsable(instance)) continue;
       if (protocol !== undefined ? instance.protocol !== protocol : tag !== '' && !hasTag(instance, tag)) {
         isAbove ||= instance.tags.some((one) => one.toLowerCase().endsWith(`.${tag}`));
         continue;

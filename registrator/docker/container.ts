@@ -6,7 +6,8 @@
 import { type ContainerInspect, EngineError } from '../../lib/host/docker/engine.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
-import type { Service, ServiceState } from '../service.ts';
+import type { ServiceState } from '../../model/services/instance.ts';
+import type { Service } from '../service.ts';
 import { networkPeer } from './reach.ts';
 import { containerName, containerState } from './services.ts';
 

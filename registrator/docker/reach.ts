@@ -3,9 +3,9 @@
  */
 import { isIPv6 } from 'node:net';
 import type { ContainerInspect } from '../../lib/host/docker/engine.ts';
+import { type Protocol, PROTOCOLS } from '../../model/services/instance.ts';
 import type { Place, Reach } from '../address/rules.ts';
 import { namedPorts } from '../metadata/settings.ts';
-import { PROTOCOLS, type Protocol } from '../service.ts';
 
 export interface ContainerPort {
   /** The port inside the container, which names, ids and settings refer to. */

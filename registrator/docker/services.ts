@@ -4,6 +4,7 @@
  */
 
 import type { ContainerInspect } from '../../lib/host/docker/engine.ts';
+import { formatEndpoint, type ServiceState } from '../../model/services/instance.ts';
 import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import type { HostAddress } from '../address/host.ts';
 import { namedRules, noPlaceReason } from '../address/no-place.ts';
@@ -20,7 +21,7 @@ import type { CheckContext } from '../health/definition.ts';
 import { type ScriptProbe, settingChecks } from '../metadata/checks.ts';
 import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../metadata/naming.ts';
 import { portSettings, type Setting, type Settings, splitList } from '../metadata/settings.ts';
-import { formatPlace, imageName, type Service, type ServiceState } from '../service.ts';
+import { imageName, type Service } from '../service.ts';
 import { type ContainerFilter, filteredReason } from './filter.ts';
 import { type ContainerPort, containerPorts } from './reach.ts';
 
@@ -217,7 +218,7 @@ function portServices(
   const origin = `docker:${unit}`;
   return names.flatMap((name) =>
     places.map((place, at) => {
-      const id = at === 0 ? firstId : `${firstId}@${formatPlace(place)}`;
+      const id = at === 0 ? firstId : `${firstId}@${formatEndpoint(place)}`;
       const tagged = Object.keys(addresses).length === 0 ? {} : { addresses };
       const service = { id, name, ...place, protocol, state, tags, attrs, ...tagged, ...more, origin };
       const checks = settingChecks(settings, service, context, script);

@@ -14,8 +14,9 @@ import {
 } from '../../lib/host/docker/engine.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
+import type { ServiceState } from '../../model/services/instance.ts';
 import type { CheckContext } from '../health/definition.ts';
-import type { Service, ServiceState } from '../service.ts';
+import type { Service } from '../service.ts';
 import type { Sink, Source } from '../source.ts';
 import { FollowedContainer, STOP_SIGNAL_HOLDS_MS, signalNumber } from './container.ts';
 import { Mistakes } from './mistakes.ts';

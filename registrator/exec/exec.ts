@@ -6,10 +6,11 @@ import { basename } from 'node:path';
 import type { Logger } from '../../lib/host/log.ts';
 import { collectOrphans } from '../../lib/host/orphans.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import { formatDefaultId } from '../../model/services/instance.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../agent.ts';
 import { anyAddress } from '../health/forbidden.ts';
 import { tcpProbe } from '../health/probes.ts';
-import { defaultId, type Service } from '../service.ts';
+import type { Service } from '../service.ts';
 import type { Sink, Source } from '../source.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Stop } from './stop.ts';
@@ -107,7 +108,7 @@ function commandService(options: ExecOptions): Service | undefined {
   const ip = ownAddress(options);
   if (ip === undefined) return undefined;
   return {
-    id: options.id ?? defaultId(options.hostname, name, options.port, 'tcp'),
+    id: options.id ?? formatDefaultId(options.hostname, name, options.port, 'tcp'),
     name,
     ip,
     port: options.port,

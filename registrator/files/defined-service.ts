@@ -1,4 +1,5 @@
-import { defaultId, type Service } from '../service.ts';
+import { formatDefaultId } from '../../model/services/instance.ts';
+import type { Service } from '../service.ts';
 import type { SourceContext } from '../source.ts';
 import { DefinitionError, type ServiceDefinition } from './definition.ts';
 
@@ -18,7 +19,7 @@ export function serviceOf(
   }
   return {
     name,
-    id: definition.id ?? defaultId(hostname, name, port, protocol),
+    id: definition.id ?? formatDefaultId(hostname, name, port, protocol),
     ip,
     port,
     protocol,

@@ -5,14 +5,14 @@
 
 import { isIP } from 'node:net';
 import { z } from 'zod';
-import { isInstanceAddress } from '../../client/discovery/instance.ts';
+import { PROTOCOLS } from '../../model/services/instance.ts';
+import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import { withPort } from '../address/tagged.ts';
 import { parseStatuses } from '../health/statuses.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { splitList } from '../metadata/settings.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
-import { PROTOCOLS } from '../service.ts';
 
 export const CHECK_INTERVAL_MIN_MS = 100;
 

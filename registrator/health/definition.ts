@@ -1,5 +1,5 @@
 /** Creates runnable checks from their definitions in files and container settings. */
-import { formatPlace } from '../service.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
 import { CHECK_DEFAULTS, type Check, type Probe } from './check.ts';
 import type { Resolver } from './forbidden.ts';
 import type { Heartbeats } from './heartbeats.ts';
@@ -86,7 +86,7 @@ function probeOf(definition: CheckDefinition, place: CheckedPlace, context: Chec
   const { http, tcp, grpc, command, ttl, method = 'GET', headers = {}, tls = false, consul = false } = definition;
   const choice = { skipVerify: definition.tls_skip_verify ?? false, serverName: definition.tls_server_name };
   if (http !== undefined) {
-    const url = http.startsWith('/') ? `${tls ? 'https' : 'http'}://${formatPlace(place)}${http}` : http;
+    const url = http.startsWith('/') ? `${tls ? 'https' : 'http'}://${formatEndpoint(place)}${http}` : http;
     const { accept_status: chosen, disable_redirects: stays = false } = definition;
     // Consul has no choice of statuses.
     const warns = consul && chosen === undefined;

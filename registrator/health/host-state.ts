@@ -1,6 +1,6 @@
 /** What the checks of a host mean for each of its services. */
-import type { HostCheck } from '../../client/discovery/instance.ts';
-import type { Service, ServiceState } from '../service.ts';
+import type { HostCheck, ServiceState } from '../../model/services/instance.ts';
+import type { Service } from '../service.ts';
 import type { CheckFailure } from './check.ts';
 
 /** The `type` of the check that fails while an operator has taken the whole host out of use. */

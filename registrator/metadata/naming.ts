@@ -2,7 +2,7 @@
 
 import { dataTemplate } from '../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
-import { defaultId, type Protocol } from '../service.ts';
+import { formatDefaultId, type Protocol } from '../../model/services/instance.ts';
 import { isOn, type Settings, splitList } from './settings.ts';
 import { nameFault, trimmed } from './text.ts';
 
@@ -58,7 +58,7 @@ export function nameService(settings: Settings, port: number, protocol: Protocol
   const suffix = suffixed && !ofPort ? `-${port}` : '';
   const names = (chosen.length > 0 ? chosen : [context.defaultName]).map((name) => trimmed(name) + suffix);
   for (const name of names) refuse(name, sourceOf(settings, 'name'));
-  const id = text('id') || defaultId(context.hostname, context.unit, port, protocol);
+  const id = text('id') || formatDefaultId(context.hostname, context.unit, port, protocol);
   refuse(id, sourceOf(settings, 'id'));
   const extra = context.extraTags.flatMap((tag) => splitList(render(tag, '--tags', context.data)));
   const tags = [...splitList(text('tags')), ...extra, ...(protocol === 'tcp' ? [] : [protocol])];

@@ -1,6 +1,7 @@
 /** `explain`: shows why a container is or is not registered, and which setting determined each value. */
+import { formatEndpoint, type ServiceState } from '../../model/services/instance.ts';
 import type { ContainerAccount, PortAccount } from '../docker/services.ts';
-import { formatPlace, type Service, type ServiceState } from '../service.ts';
+import type { Service } from '../service.ts';
 import type { Layout } from '../write/layouts.ts';
 import { LayoutError } from '../write/template-layout.ts';
 import { type LiveStates, liveText } from './live.ts';
@@ -32,7 +33,7 @@ function portLines(
 ): string[] {
   if (port.reason !== undefined) return [`${port.port} is not registered: ${port.reason}`];
   return port.services.flatMap((service) => [
-    `${port.port} is registered as ${service.name} at ${formatPlace(service)}`,
+    `${port.port} is registered as ${service.name} at ${formatEndpoint(service)}`,
     ...originLines(port, service, container).map((line) => `  ${line}`),
     ...(live === undefined ? [] : [`  ${liveText(live, service)}`]),
     ...layouts.map((layout) => `  ${keyLine(layout, service)}`),

@@ -2,7 +2,6 @@
  * Overrides: keys below `/_roster/overrides/` with which an operator drains a service, takes it out of use or changes its
  * weight, wherever its agent runs. Each agent follows them and applies those of its own services.
  */
-import { z } from 'zod';
 import { follow } from '../../client/follow.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -10,17 +9,12 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { type Override, OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
 import type { RunningAgent } from '../agent.ts';
-import type { Override } from '../desired.ts';
 
 /** Delay before the overrides are read again after the store has refused it, in milliseconds. */
 const REFUSED_MS = 60_000;
-
-const override = z.strictObject({
-  state: z.enum(['draining', 'maintenance']).optional(),
-  weight: z.int().min(0).max(65_535).optional(),
-});
 
 /** The overrides by `<name>/<id>`, as the store has them. */
 class Overrides {
@@ -41,19 +35,8 @@ class Overrides {
     this.all.delete(service);
     if (deleted) return;
     const found = readOverride(Buffer.from(kv.value).toString('utf8'));
-    if (found !== undefined) this.all.set(service, found);
-    else {
-      const expected = '{"state":"draining"} or {"weight":5}';
-      this.#log.warn({ service, expected }, 'invalid override ignored');
-    }
-  }
-}
-
-function readOverride(text: string): Override | undefined {
-  try {
-    return override.safeParse(JSON.parse(text)).data;
-  } catch {
-    return undefined;
+    if (found instanceof InvalidRecord) this.#log.warn({ service, reason: found.reason }, 'invalid override ignored');
+    else this.all.set(service, found);
   }
 }
 

@@ -1,6 +1,7 @@
 /** Reports services that went up, moved or went down, after the store has acknowledged the change. */
 import type { Logger } from '../../lib/host/log.ts';
-import { formatPlace, type Service, type ServiceChange } from '../service.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
+import type { Service, ServiceChange } from '../service.ts';
 import type { Entry } from './entries.ts';
 import type { StoredPair } from './plan.ts';
 
@@ -44,5 +45,5 @@ export class Announcer {
 function changeText(service: Service, before: Service | undefined): string {
   const { state } = service;
   if (state !== before?.state) return state === 'maintenance' ? 'service in maintenance' : `service ${state}`;
-  return formatPlace(service) === formatPlace(before) ? 'service changed' : 'service moved';
+  return formatEndpoint(service) === formatEndpoint(before) ? 'service changed' : 'service moved';
 }

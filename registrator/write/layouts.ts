@@ -3,8 +3,16 @@
  * `json` contain only services that are `up`, and that have a port.
  */
 import { createHash } from 'node:crypto';
-import { documentOf, weightOf } from '../../client/discovery/instance.ts';
-import { formatPlace, normalPrefix, type Service, serviceKey } from '../service.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { formatEndpoint, readWeightAttribute, toDocument } from '../../model/services/instance.ts';
+import {
+  DEFAULT_PREFIXES,
+  formatInstanceKey,
+  type InstanceLayout,
+  normalizePrefix,
+  writeInstance,
+} from '../../model/services/layout.ts';
+import type { Service } from '../service.ts';
 import { templateLayout } from './template-layout.ts';
 
 export interface Pair {
@@ -38,30 +46,26 @@ const LABEL_CHARS_MAX = 63;
 const upOnly =
   (pair: (service: Service) => Pair | undefined) =>
   (service: Service): Pair | undefined =>
-    service.state === 'up' ? pair(service) : undefined;
+    isUsable(service) ? pair(service) : undefined;
+
+function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
+  return {
+    place: DEFAULT_PREFIXES[layout],
+    make(place) {
+      const prefix = normalizePrefix(place);
+      const pair = (service: Service): Pair | undefined => {
+        const value = writeInstance(layout, service);
+        return value === undefined ? undefined : { key: formatInstanceKey(prefix, service), value };
+      };
+      return { root: `${prefix}/`, endsWithId: true, pair };
+    },
+  };
+}
 
 const kinds: Readonly<Record<string, LayoutKind>> = {
   /** The format of gliderlabs/registrator. */
-  address: {
-    place: '/services',
-    make(place) {
-      const prefix = normalPrefix(place);
-      const pair = upOnly((service) => ({ key: serviceKey(prefix, service), value: formatPlace(service) }));
-      return { root: `${prefix}/`, endsWithId: true, pair };
-    },
-  },
-  json: {
-    place: '/catalog',
-    make(place) {
-      const prefix = normalPrefix(place);
-      // Equal services have equal documents, so that a key is written only when its service has changed.
-      const pair = (service: Service): Pair => ({
-        key: serviceKey(prefix, service),
-        value: JSON.stringify(documentOf(service)),
-      });
-      return { root: `${prefix}/`, endsWithId: true, pair };
-    },
-  },
+  address: defineInstanceLayout('address'),
+  json: defineInstanceLayout('json'),
   skydns: {
     place: 'skydns.local',
     make(place) {
@@ -72,7 +76,7 @@ const kinds: Readonly<Record<string, LayoutKind>> = {
           host,
           port,
           ttl: SKYDNS_TTL_SECONDS,
-          ...(attrs.weight === undefined ? {} : { weight: weightOf(service) }),
+          ...(attrs.weight === undefined ? {} : { weight: readWeightAttribute(attrs) }),
         };
         return { key: `${root}${dnsLabel(service.name)}/${dnsLabel(service.id)}`, value: JSON.stringify(record) };
       });
@@ -84,7 +88,7 @@ const kinds: Readonly<Record<string, LayoutKind>> = {
     make(place) {
       const prefix = place.replace(/\/+$/, '');
       const pair = upOnly((service) => {
-        const Addr = formatPlace(service);
+        const Addr = formatEndpoint(service);
         const Metadata = Object.keys(service.attrs).length === 0 ? null : service.attrs;
         return { key: `${prefix}/${service.name}/${Addr}`, value: JSON.stringify({ Op: 0, Addr, Metadata }) };
       });
@@ -98,14 +102,14 @@ const kinds: Readonly<Record<string, LayoutKind>> = {
       const pair = upOnly((service) => {
         if (service.protocol !== 'tcp') return undefined;
         const key = `${root}${service.name}/loadBalancer/servers/${serverNumber(service)}/url`;
-        return { key, value: `${service.attrs.scheme === 'https' ? 'https' : 'http'}://${formatPlace(service)}` };
+        return { key, value: `${service.attrs.scheme === 'https' ? 'https' : 'http'}://${formatEndpoint(service)}` };
       });
       return { root, endsWithId: false, pair };
     },
   },
   template: {
     place: '',
-    make: (place) => templateLayout(place, documentOf),
+    make: (place) => templateLayout(place, toDocument),
   },
 };
 

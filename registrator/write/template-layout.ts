@@ -1,7 +1,9 @@
 /** The layout `template`: Go templates for key and value, with the fields of the `json` layout. */
 import { dataTemplate } from '../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
-import { formatPlace, type Service } from '../service.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
+import type { Service } from '../service.ts';
 import type { Layout } from './layouts.ts';
 
 const EXAMPLE = '"template:/hosts/{{.name}}/{{.id}}={{.ip}}"';
@@ -29,8 +31,8 @@ export function templateLayout(text: string, fields: (service: Service) => objec
     root,
     endsWithId: /\/\{\{-? *\.id *-?\}\}$/.test(keyText),
     pair(service) {
-      if (service.state !== 'up') return undefined;
-      const data = { ...fields(service), address: formatPlace(service) };
+      if (!isUsable(service)) return undefined;
+      const data = { ...fields(service), address: formatEndpoint(service) };
       const key = renderKey(data);
       if (/\p{Cc}|\/\/|\/$/u.test(key))
         throw new LayoutError(`the template gives the invalid key ${JSON.stringify(key)}`);

@@ -1,6 +1,6 @@
 /** Arranges the instances of a service as gRPC's load balancing wants them: by priority, zone and weight. */
 import { isIPv6, SocketAddress } from 'node:net';
-import { formatPlace, type Instance } from '../../client/discovery/instance.ts';
+import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import { priorityOf } from '../dns/records.ts';
 import type { LocalityLbEndpoints } from './messages.ts';
 
@@ -60,7 +60,7 @@ function distinct(instances: readonly Instance[]): Instance[] {
   const inOrder = instances
     .map((instance) => ({ ...instance, ip: canonicalize(instance.ip) }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
-  return [...new Map(inOrder.map((instance) => [formatPlace(instance), instance])).values()];
+  return [...new Map(inOrder.map((instance) => [formatEndpoint(instance), instance])).values()];
 }
 
 /** Clients compare parsed addresses, so all spellings of one must become the same string. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { isOption, mergeLayers } from '../../client/config/layers.ts';
-import type { Instance } from '../../client/discovery/instance.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
 
 describe('the layers of a configuration', () => {

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { readInstance } from '../../client/discovery/instance.ts';
 import { type ClientOptions, connect, type RegisterOptions, type RosterClient } from '../../client/index.ts';
+import { type InstanceRecord, readInstance } from '../../model/services/layout.ts';
 import { parseLayout } from '../../registrator/write/layouts.ts';
 import { type EmbeddedNode, startNode } from '../../server/programs/embedded/embedded.ts';
 import { freePort } from '../support/ports.ts';
@@ -63,7 +63,7 @@ describe('a program that registers itself', () => {
     const registration = await client.register('same', at(8080, { tags: ['blue'], attrs: { zone: 'a' } }));
     for (const layout of [parseLayout('address'), parseLayout('json')]) {
       const [entry] = await client.list(`${layout.root}same/`).toArray();
-      const instance = readInstance(layout.root, entry!.key, entry!.value)!;
+      const { instance } = readInstance(entry!.key.slice(layout.root.length), entry!.value) as InstanceRecord;
       const origin = layout.root === '/services/' ? '' : JSON.parse(entry!.value).origin;
       const { weight: _, addresses: __, ...service } = instance;
       expect({ key: entry!.key, value: entry!.value }).toEqual(layout.pair({ ...service, origin }));

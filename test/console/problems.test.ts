@@ -145,9 +145,12 @@ it('puts the store first, then services, then files, and what still works last',
   ]);
 });
 
-it('takes values that are no records for what they are', () => {
+it('reports invalid instance records, and ignores invalid reports', () => {
   store(registered, { '/catalog/geo/a': '{"ip":', '/services/other/b': '' });
   store(failures, { '/_roster/failures/geo/a': '[]', '/_roster/failures/x': failure(), '/_roster/failures/y/z': 'no' });
   store(reads, { '/_roster/reads/geo/a': { keys: 'all' } });
-  expect(problems.value).toEqual([]);
+  expect(problems.value).toMatchObject([
+    { level: 'warn', title: 'geo has an invalid record', why: '/catalog/geo/a: the value is not valid JSON' },
+    { level: 'warn', title: 'other has an invalid record' },
+  ]);
 });

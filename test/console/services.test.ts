@@ -155,6 +155,24 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await row.getByText('passes').waitFor();
   });
 
+  it('shows invalid records with their reasons, and never as drained or healthy', async () => {
+    const records = {
+      '/_roster/overrides/shop/host-8:shop:80': '{"state":"draining","reason":"disk swap"}',
+      '/catalog/shop/host-9:shop:80': '{"ip":"db.example.com","port":80}',
+    };
+    const url = (key: string) => `http://${store.endpoint}/kv/${encodeURIComponent(key)}`;
+    const headers = { 'x-roster-author': 'ben' };
+    for (const [key, body] of Object.entries(records)) await fetch(url(key), { method: 'PUT', body, headers });
+    await open('services/shop');
+    await page.getByRole('heading', { name: 'shop has an invalid record' }).waitFor();
+    const textOf = (host: string) => () => page.getByRole('row', { name: host }).textContent();
+    await expect.poll(textOf('host-8')).toMatch(/passes.*unknown field "reason"/);
+    await expect.poll(textOf('host-9')).toMatch(/invalid.*ip must be an IP address/);
+    await open('overview');
+    await page.getByText('Invalid override: unknown field "reason"').waitFor();
+    for (const key of Object.keys(records)) await fetch(url(key), { method: 'DELETE' });
+  });
+
   it('says of a file that was never written that it never was, and why', async () => {
     await open('templates');
     const files = list('Files');

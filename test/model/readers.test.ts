@@ -1,11 +1,12 @@
 /** Whatever a parser accepts, the code behind it can use. damaged-store.test.ts checks the running programs. */
 import { decode } from 'dns-packet';
 import { expect, it } from 'vitest';
-import { readInstance } from '../../client/discovery/instance.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
 import { appliedWrites } from '../../model/releases/applied.ts';
 import { readRelease } from '../../model/releases/release.ts';
 import { valuesByKey } from '../../model/releases/released-values.ts';
+import { readInstance } from '../../model/services/layout.ts';
 import { RecordCache } from '../../registrator/dns/records.ts';
 import { singleMutations } from './mutations.ts';
 
@@ -14,7 +15,10 @@ const RESPONSE_HEAD = Buffer.from([0, 0, 128, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0, 0, 1
 
 it('every accepted instance has valid DNS records', () => {
   const texts = [...singleMutations('address'), ...singleMutations('instance')];
-  const accepted = texts.flatMap((text) => readInstance('/catalog/', '/catalog/shop/a', text) ?? []);
+  const accepted = texts.flatMap((text) => {
+    const record = readInstance('shop/a', text);
+    return record instanceof InvalidRecord ? [] : record.instance;
+  });
   expect(accepted.length).toBeGreaterThan(100);
   for (const instance of accepted) {
     const { address, srv, txt } = new RecordCache('consul').of(instance);
@@ -35,9 +39,9 @@ it('every accepted release can be decoded', () => {
 
 it('reports a skipped key once, and again after it was repaired or deleted', () => {
   const reports: string[] = [];
-  const skipped = new SkippedKeys((first, count) => reports.push(`${first} ${count}`));
+  const skipped = new SkippedKeys(({ key, count }) => reports.push(`${key} ${count}`));
   const read = (keys: Record<string, boolean>) => {
-    for (const [key, isSkipped] of Object.entries(keys)) skipped.set(key, isSkipped);
+    for (const [key, isSkipped] of Object.entries(keys)) skipped.set(key, isSkipped ? 'invalid' : undefined);
     skipped.retain(new Set(Object.keys(keys)));
     skipped.flush();
   };

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import type { Protocol } from '../../model/services/instance.ts';
 import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../../registrator/metadata/naming.ts';
 import { isOn, portSettings, splitList } from '../../registrator/metadata/settings.ts';
-import type { Protocol } from '../../registrator/service.ts';
 
 function named(
   env: string[],

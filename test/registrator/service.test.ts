@@ -1,16 +1,11 @@
 import type { networkInterfaces } from 'node:os';
 import { describe, expect, it } from 'vitest';
 import { silentLogger } from '../../lib/host/log.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
+import { formatInstanceKey, normalizePrefix } from '../../model/services/layout.ts';
 import { hostAddresses } from '../../registrator/address/host.ts';
 import { DesiredState } from '../../registrator/desired.ts';
-import {
-  formatPlace,
-  imageName,
-  isIdOfHost,
-  normalPrefix,
-  type Service,
-  serviceKey,
-} from '../../registrator/service.ts';
+import { imageName, isIdOfHost, type Service } from '../../registrator/service.ts';
 
 const web: Service = {
   id: 'h:web:80',
@@ -27,11 +22,11 @@ const web: Service = {
 describe('keys and values', () => {
   it('have the form that registrator uses', () => {
     for (const prefix of ['/services', 'services/', '/services/', 'services']) {
-      expect(serviceKey(normalPrefix(prefix), web)).toBe('/services/web/h:web:80');
+      expect(formatInstanceKey(normalizePrefix(prefix), web)).toBe('/services/web/h:web:80');
     }
-    expect(serviceKey(normalPrefix('/'), web)).toBe('/web/h:web:80');
-    expect(formatPlace(web)).toBe('10.0.0.1:80');
-    expect(formatPlace({ ip: 'fd00::1', port: 80 })).toBe('[fd00::1]:80');
+    expect(formatInstanceKey(normalizePrefix('/'), web)).toBe('/web/h:web:80');
+    expect(formatEndpoint(web)).toBe('10.0.0.1:80');
+    expect(formatEndpoint({ ip: 'fd00::1', port: 80 })).toBe('[fd00::1]:80');
   });
 
   it.each([

@@ -12,8 +12,8 @@ import {
 import { publish, readSituation, type Trial } from '../../releases/publish.ts';
 import { address, go } from '../../route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
-import type { Saved } from '../../store/keys.ts';
 import { mayWrite } from '../../store/permissions.ts';
+import type { Saved } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
 
 /** `everyone`, or the label of those who try it first, such as `instance=web-2`. '': the save is no release. */

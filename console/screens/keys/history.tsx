@@ -1,7 +1,7 @@
 /** The versions of a key: who, when, why, and what differed. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { compared } from '../../fleet/differences.ts';
+import { compareValues } from '../../fleet/compare-values.ts';
 import { personOf } from '../../fleet/problems.ts';
 import { type Format, fromEditor } from '../../parts/format.ts';
 import type { Bytes } from '../../store/bytes.ts';
@@ -91,7 +91,7 @@ function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.E
 function What(props: { before: Bytes | undefined; after: Bytes | undefined; isDeleted?: boolean }): JSX.Element | null {
   const { before, after, isDeleted = false } = props;
   const difference = useMemo(
-    () => ((before ?? '').length + (after ?? '').length > COMPARED_MAX ? undefined : compared(before, after)),
+    () => ((before ?? '').length + (after ?? '').length > COMPARED_MAX ? undefined : compareValues(before, after)),
     [before, after],
   );
   if (isDeleted) return <p>{t('deleted')}</p>;

@@ -3,7 +3,8 @@ import { computed, effect, signal } from '@preact/signals';
 import { setting } from '../../parts/settings.ts';
 import { address, route } from '../../route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
-import { type Child, readChildren, readPrefix } from '../../store/keys.ts';
+import { type Child, readChildren } from '../../store/children.ts';
+import { readPrefix } from '../../store/keys.ts';
 import { revisionAt } from '../../store/past.ts';
 import { type KeyRange, mayRead, readable } from '../../store/permissions.ts';
 

@@ -1,6 +1,7 @@
 /** What people have changed, with its way to the files, and undo. Programs' changes are on a page of their own. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/release-keys.ts';
 import { type Change, changesByPeople, changesState, isRelease } from '../../fleet/changes.ts';
@@ -145,7 +146,7 @@ function Subject({ change: { key, type, revision } }: { change: Change }): JSX.E
 function Text({ change }: { change: Change }): JSX.Element | null {
   const difference = isRelease(change.key) ? undefined : differenceOf(change);
   if (difference === undefined) return null;
-  if (change.key.startsWith(ROOT)) return <p>{decisionText(difference)}</p>;
+  if (change.key.startsWith(ROOT)) return <p>{describeOverride(difference)}</p>;
   if (difference.kind !== 'setting') return <p>{textOf(difference)}</p>;
   const { name, before, after } = difference;
   return (
@@ -165,9 +166,9 @@ export function textOf(difference: Difference): string {
   return difference.kind === 'setting' ? difference.after : texts[difference.kind];
 }
 
-function decisionText(difference: Difference): string {
-  if (difference.kind === 'deleted') return t('In use again');
-  const text = difference.kind === 'new' || difference.kind === 'setting' ? (difference.after ?? '') : '';
-  if (text.includes('draining')) return t('Drained');
-  return text.includes('maintenance') ? t('In maintenance') : t('Changed');
+function describeOverride({ override }: Difference): string {
+  if (override === undefined) return t('In use again');
+  if (override instanceof InvalidRecord) return t('Invalid override: {reason}', { reason: override.reason });
+  if (override.state === undefined) return t('Changed');
+  return override.state === 'draining' ? t('Drained') : t('In maintenance');
 }

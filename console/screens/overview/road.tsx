@@ -40,7 +40,7 @@ export function Road(): JSX.Element {
 
 function ServiceHeads({ all, since }: { all: readonly Service[]; since: number | null | undefined }): JSX.Element {
   const instances = all.flatMap((service) => service.instances);
-  const passing = instances.filter(({ state }) => state !== 'failing').length;
+  const passing = instances.filter(({ state }) => state !== 'failing' && state !== 'invalid').length;
   const broken = problems.value.filter(({ kind, level }) => kind === 'service' && level === 'bad').length;
   return (
     <div class="heads">

@@ -1,5 +1,6 @@
 /** Makes the first release of a prefix. */
 import type { JSX } from 'preact';
+import { ownPrefixAt } from '../../../model/prefixes.ts';
 import { textIn } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { ONLY_ROSTERCTL, publishCommands } from '../../releases/commands.ts';
@@ -13,9 +14,6 @@ import { WHY_MAX } from './ask.tsx';
 
 /** With a slash at its end. */
 const prefixIn = (form: FormData): Bytes => fromText(textIn(form, 'prefix').replace(/\/*$/, '/'));
-
-/** Where Roster's programs write. */
-const OWN = ['/_roster/', '/roster/'];
 
 export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element {
   return (
@@ -52,7 +50,8 @@ const refused = (error: string) => new StoreError(412, { error });
 
 function refuseOverlap(prefix: Bytes): void {
   const isWithin = (other: Bytes) => other.startsWith(prefix) || prefix.startsWith(other);
-  if (OWN.some(isWithin)) throw refused(t('Keys below {prefix} are Roster’s own.', { prefix: OWN.find(isWithin)! }));
+  const own = ownPrefixAt(prefix);
+  if (own !== undefined) throw refused(t('Keys below {prefix} are Roster’s own.', { prefix: own }));
   const other = configurations.value.find((each) => isWithin(each.prefix));
   if (other === undefined) return;
   throw refused(

@@ -1,10 +1,10 @@
 /** Takes instances out of use and back into it, and changes their weight. Asks why, for others who see it later. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { type Override, OVERRIDE_WEIGHT_MAX, type OverrideState } from '../../../model/services/override.ts';
 import type { Instance } from '../../fleet/instance.ts';
 import { Confirm } from '../../parts/confirm.tsx';
-import { stepCommands, stepTo, take, WEIGHT_MAX } from '../../store/override-steps.ts';
-import type { Decision, Fields } from '../../store/overrides.ts';
+import { planOverride, stepCommands, take } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 
 export interface Question {
@@ -26,14 +26,14 @@ export const placeOf = ({ host, address }: Instance): string => host ?? address;
 
 export function Decide({ name, question, onError, onClose }: DecideProps): JSX.Element {
   const { kind, instances } = question;
-  const [decision, setDecision] = useState<Decision>('draining');
+  const [decision, setDecision] = useState<OverrideState>('draining');
   const [weight, setWeight] = useState(String(instances[0]!.weight ?? 1));
   const [reason, setReason] = useState('');
-  const change = (): Fields => {
+  const change = (): Override => {
     if (kind === 'weight') return { weight: weight.trim() === '' ? undefined : Number(weight) };
     return { state: kind === 'use' ? undefined : decision };
   };
-  const steps = () => instances.map(({ id }) => stepTo(`${name}/${id}`, change()));
+  const steps = () => instances.map(({ id }) => planOverride(`${name}/${id}`, change()));
   const run = async () => {
     for (const step of steps()) await take(step, reason.trim());
   };
@@ -58,7 +58,7 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
             class="field"
             type="number"
             min={0}
-            max={WEIGHT_MAX}
+            max={OVERRIDE_WEIGHT_MAX}
             value={weight}
             autofocus
             onInput={(event) => setWeight(event.currentTarget.value)}
@@ -82,8 +82,14 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
 /** Characters, so that the reason has no more bytes than the store takes. */
 const REASON_MAX = 120;
 
-function How({ decision, onChoose }: { decision: Decision; onChoose: (decision: Decision) => void }): JSX.Element {
-  const choice = (value: Decision, text: string) => (
+function How({
+  decision,
+  onChoose,
+}: {
+  decision: OverrideState;
+  onChoose: (decision: OverrideState) => void;
+}): JSX.Element {
+  const choice = (value: OverrideState, text: string) => (
     <label>
       <input type="radio" name="how" checked={decision === value} onChange={() => onChoose(value)} /> {text}
     </label>
@@ -97,7 +103,11 @@ function How({ decision, onChoose }: { decision: Decision; onChoose: (decision: 
   );
 }
 
-function wordsOf({ kind, instances }: Question, name: string, decision: Decision): { title: string; button: string } {
+function wordsOf(
+  { kind, instances }: Question,
+  name: string,
+  decision: OverrideState,
+): { title: string; button: string } {
   const [first] = instances;
   const values = { name, place: placeOf(first!), n: instances.length };
   const isOne = instances.length === 1;

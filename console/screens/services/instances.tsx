@@ -4,10 +4,11 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Instance } from '../../fleet/instance.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
-import { wordsOf } from '../../fleet/said.ts';
+import { describeError } from '../../fleet/said.ts';
 import { Growing } from '../../parts/growing.tsx';
 import { address } from '../../route.ts';
 import { number, t, time } from '../../text/text.ts';
+import { summarizeCheck } from './check-summary.ts';
 import { placeOf, type Question } from './decide.tsx';
 import type { Past } from './past.ts';
 import { type Course, courseOf } from './spans.ts';
@@ -39,7 +40,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
     zone: instances.some(({ zone }) => zone !== undefined),
     weight: instances.some((instance) => instance.weight !== undefined),
     release: new Set(instances.map(({ release }) => release)).size > 1,
-    words: instances.some(({ checks }) => checks.length > 0),
+    words: instances.some((instance) => listDetails(instance).length > 0),
   };
   const at = change === undefined ? undefined : (change.time! - from) / SHOWN_MS;
   return (
@@ -62,7 +63,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
             )}
             <span>{at !== undefined && at > 1 - NEAR ? '' : time(now).slice(0, 5)}</span>
           </th>
-          {has.words ? <th>{t('The check says')}</th> : null}
+          {has.words ? <th>{t('Details')}</th> : null}
           {onAsk === undefined ? null : (
             <th>
               <span class="vh">{t('Change')}</span>
@@ -91,6 +92,14 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
   );
 }
 
+function listDetails({ checks, errors, isOverridePending }: Instance): string[] {
+  return [
+    ...checks.map(summarizeCheck),
+    ...errors.map((error) => t('Ignored {error}', { error: describeError(error) })),
+    ...(isOverridePending ? [t('Override not applied: still receiving traffic')] : []),
+  ];
+}
+
 interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly instance: Instance;
   readonly has: Readonly<Record<'zone' | 'release' | 'weight' | 'words', boolean>>;
@@ -103,8 +112,8 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
 
 function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps): JSX.Element {
   const { id, keys, zone, weight, state, checks } = instance;
-  const isOut = state === 'draining' || state === 'maintenance';
-  const words = checks.map(wordsOf).join('\n');
+  const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
+  const words = listDetails(instance).join('\n');
   return (
     <tr title={id}>
       <td class="machine">

@@ -4,18 +4,18 @@
  */
 import { useEffect, useState } from 'preact/hooks';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
-import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { type Override, OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { type Change, changesByPeople, readChanges, valuesOf } from '../../fleet/changes.ts';
 import { prefixes, type Service } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
-import { type Fields, fieldsIn } from '../../store/overrides.ts';
+import { readEffectiveOverride } from '../../store/overrides.ts';
 
 /** A decision of an operator, with what applied before and afterwards. */
 export interface Decided {
   readonly change: Change;
   readonly id: string;
-  readonly before: Fields;
-  readonly after: Fields;
+  readonly before: Override;
+  readonly after: Override;
 }
 
 export interface Past {
@@ -95,7 +95,12 @@ async function decidedBy(change: Change): Promise<Decided | undefined> {
   try {
     const [before, after] = await valuesOf(change);
     const key = toText(change.key) ?? '';
-    return { change, id: key.slice(key.lastIndexOf('/') + 1), before: fieldsIn(before), after: fieldsIn(after) };
+    return {
+      change,
+      id: key.slice(key.lastIndexOf('/') + 1),
+      before: readEffectiveOverride(before),
+      after: readEffectiveOverride(after),
+    };
   } catch {
     // The earlier value was compacted.
     return undefined;

@@ -8,7 +8,7 @@ import { Growing } from '../../parts/growing.tsx';
 import { Ticks } from '../../parts/ticks.tsx';
 import { address } from '../../route.ts';
 import { fromText } from '../../store/bytes.ts';
-import { deciders } from '../../store/overrides.ts';
+import { overrideAuthors } from '../../store/override-authors.ts';
 import { count, number, t } from '../../text/text.ts';
 import { type Found, find } from './find.ts';
 import { commonOf, order, sentenceOf, type Unlike } from './unlike.ts';
@@ -113,7 +113,7 @@ function UnlikeRow({ entry, isOpen }: { entry: Unlike; isOpen: boolean }): JSX.E
   const isBroken = entry.kind === 'down' || entry.kind === 'gone';
   return (
     <Row service={entry.service} isOpen={isOpen} isBroken={isBroken}>
-      <Said phrase={sentenceOf(entry, deciders.value)} />
+      <Said phrase={sentenceOf(entry, overrideAuthors.value)} />
     </Row>
   );
 }

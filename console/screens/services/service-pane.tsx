@@ -14,7 +14,7 @@ import { Wrong } from '../../parts/wrong.tsx';
 import { address } from '../../route.ts';
 import { fromText, shown } from '../../store/bytes.ts';
 import { rangeCommands } from '../../store/commands.ts';
-import { deciders } from '../../store/overrides.ts';
+import { overrideAuthors } from '../../store/override-authors.ts';
 import { mayWrite } from '../../store/permissions.ts';
 import { count, t } from '../../text/text.ts';
 import { Decide, type Question } from './decide.tsx';
@@ -97,7 +97,7 @@ function State({ name, service, onAsk }: StateProps): JSX.Element {
       <h1 class="title named">{name}</h1>
       <p class="say">
         {wellText(instances.length, up)}
-        {other === undefined ? null : ` ${plain(sentenceOf(other, deciders.value))}${t('.')}`}
+        {other === undefined ? null : ` ${plain(sentenceOf(other, overrideAuthors.value))}${t('.')}`}
       </p>
       {button === null ? null : <div class="acts">{button}</div>}
     </>

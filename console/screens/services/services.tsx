@@ -7,6 +7,7 @@ import { usePanes } from '../../parts/panes.ts';
 import { Wrong } from '../../parts/wrong.tsx';
 import { route } from '../../route.ts';
 import { toText } from '../../store/bytes.ts';
+import { watchOverrideAuthors } from '../../store/override-authors.ts';
 import { t } from '../../text/text.ts';
 import { ServiceList } from './service-list.tsx';
 import { ServicePane } from './service-pane.tsx';
@@ -15,6 +16,7 @@ import '../../parts/opened.css';
 import './services.css';
 
 export function Screen(): JSX.Element {
+  useEffect(watchOverrideAuthors, []);
   useEffect(followFleet, []);
   const { chosen } = route.value;
   const main = usePanes(chosen);

@@ -19,6 +19,7 @@ export interface Course {
 const idOf = (key: Bytes) => (toText(key) ?? '').slice((toText(key) ?? '').lastIndexOf('/') + 1);
 
 export function courseOf({ id, state, since }: Instance, past: Past, from: number, now: number): Course {
+  if (state === 'invalid') return { spans: [], since: undefined };
   const failed = failuresOf(id, past, now);
   const decision = past.decided.find((each) => each.id === id && each.before.state !== each.after.state);
   const out = state === 'draining' || state === 'maintenance' ? decision?.change.time : undefined;

@@ -10,6 +10,7 @@ const WORDS: Readonly<Record<Exclude<State, 'up'> | 'flapping', readonly [Shape,
   flapping: ['flap', 'comes and goes', 'warn'],
   draining: ['drain', 'drained', ''],
   maintenance: ['pause', 'maintenance', ''],
+  invalid: ['fail', 'invalid', 'bad'],
   starting: ['wait', 'starts', ''],
 };
 

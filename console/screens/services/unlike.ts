@@ -6,13 +6,26 @@ import { computed } from '@preact/signals';
 import type { Instance } from '../../fleet/instance.ts';
 import { moment, type Phrase, phrase } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
-import { saidBy } from '../../fleet/said.ts';
 import { isFlapping, type Service, services } from '../../fleet/services.ts';
 import type { Author } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
+import { summarizeFailures } from './check-summary.ts';
 
 /** In the order in which they are listed. */
-const KINDS = ['down', 'gone', 'fails', 'out', 'flaps', 'starts', 'release', 'weight', 'zone', 'single'] as const;
+const KINDS = [
+  'down',
+  'gone',
+  'fails',
+  'invalid',
+  'pending',
+  'out',
+  'flaps',
+  'starts',
+  'release',
+  'weight',
+  'zone',
+  'single',
+] as const;
 export type Kind = (typeof KINDS)[number];
 
 export interface Unlike {
@@ -76,6 +89,8 @@ function kindOf(instances: readonly Instance[]): Kind | undefined {
   if (instances.length === 0) return 'gone';
   const has = (...states: readonly string[]) => instances.some(({ state }) => states.includes(state));
   if (has('failing')) return has('up') ? 'fails' : 'down';
+  if (instances.some(({ errors }) => errors.length > 0)) return 'invalid';
+  if (instances.some(({ isOverridePending }) => isOverridePending)) return 'pending';
   if (has('draining', 'maintenance')) return 'out';
   if (instances.some(isFlapping)) return 'flaps';
   if (has('starting')) return 'starts';
@@ -118,6 +133,10 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
     case 'down':
     case 'fails':
       return failing(service, kind === 'down');
+    case 'invalid':
+      return phrase(t('Has an invalid record'));
+    case 'pending':
+      return phrase(t('Override not applied: still receiving traffic'));
     case 'flaps':
       return phrase(t('Comes and goes'));
     case 'out':
@@ -153,7 +172,7 @@ function failing({ instances }: Service, isDown: boolean): Phrase {
   const texts = isDown
     ? [t('*Down*'), t('*Down since {time}*')]
     : [t('*{n} of {all} failing*'), t('*{n} of {all} failing* since {time}')];
-  const said = saidBy(failed);
+  const said = summarizeFailures(failed);
   const sentence = phrase(texts[times.length === 0 ? 0 : 1]!, values);
   return said === '' ? sentence : [...sentence, { text: `${t(', ')}${said}`, marked: false }];
 }

@@ -1,6 +1,6 @@
 /** The checks of the host itself, which belong to no service. A critical one takes all services of the host out of use. */
 import { createHash } from 'node:crypto';
-import type { HostCheck } from '../../../client/discovery/instance.ts';
+import type { HostCheck } from '../../../model/services/instance.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { type Registered, Registrations, type RegistrationsOptions } from '../../api/registrations.ts';
 import type { CheckStatus } from '../../api/tracked-check.ts';

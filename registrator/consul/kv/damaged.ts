@@ -1,5 +1,6 @@
 /** Any client of the store can write under `/_roster/consul/`, so readers skip and report what they cannot use. */
 import type { z } from 'zod';
+import { SkippedKeys } from '../../../client/skipped-keys.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
@@ -9,14 +10,14 @@ export const REPORTS_MAX = 1_000;
 
 export type OnDamaged = (record: Pick<KeyValue, 'key'>, reason: string) => void;
 
-/** Logs each key once per reason. */
 export function damageReporter(log: Logger): OnDamaged {
-  const reported = new Set<string>();
+  const skipped = new SkippedKeys(
+    ({ key, reason }) => log.warn({ key, reason }, 'invalid Consul record skipped'),
+    REPORTS_MAX,
+  );
   return ({ key }, reason) => {
-    const report = `${key} ${reason}`;
-    if (reported.has(report) || reported.size >= REPORTS_MAX) return;
-    reported.add(report);
-    log.warn({ key: byteStringToUtf8(key), reason }, 'skipping a damaged Consul record');
+    skipped.set(byteStringToUtf8(key), reason);
+    skipped.flush();
   };
 }
 

@@ -1,8 +1,8 @@
 /** Opens Consul's KV store, with sessions, locks and transactions, over the keys below a prefix of the store. */
 import { Hono } from 'hono';
 import type { Client } from '../../../client/client.ts';
-import { normalPrefix } from '../../../client/discovery/instance.ts';
 import type { Logger } from '../../../lib/host/log.ts';
+import { normalizePrefix } from '../../../model/services/layout.ts';
 import type { Callers } from '../access/callers.ts';
 import type { Waits } from '../waits.ts';
 import { Changes } from './changes.ts';
@@ -33,7 +33,7 @@ export interface OpenedKv {
 }
 
 export function openKv(client: Client, { prefix, node, log, waits, callers, anyoneWrites }: KvOptions): OpenedKv {
-  const root = `${normalPrefix(prefix)}/`;
+  const root = `${normalizePrefix(prefix)}/`;
   const onDamaged = damageReporter(log);
   const store = new KvStore(client, onDamaged);
   const access = new KvAccess(callers, anyoneWrites);

@@ -11,7 +11,8 @@ import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { formatPlace, type ServiceChange } from '../../../registrator/service.ts';
+import { formatEndpoint } from '../../../model/services/instance.ts';
+import type { ServiceChange } from '../../../registrator/service.ts';
 import { createLogger } from '../../config/log.ts';
 import { isExecutable } from '../../config/package-files.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
@@ -150,7 +151,7 @@ Roster: store, agent, renderer and two demo services in one process. Ctrl-C stop
 function describe({ kind, service }: ServiceChange): string {
   const { name, id, state, tags } = service;
   const health = kind === 'down' ? 'removed' : state;
-  return `service ${health.padEnd(8)}  ${name}/${id} at ${formatPlace(service)}, tags: ${tags.join(', ') || 'none'}`;
+  return `service ${health.padEnd(8)}  ${name}/${id} at ${formatEndpoint(service)}, tags: ${tags.join(', ') || 'none'}`;
 }
 
 async function show(tell: Say, say: Say, dest: string, revision: number): Promise<void> {

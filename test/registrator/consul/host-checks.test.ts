@@ -3,8 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { readInstance } from '../../../client/discovery/instance.ts';
 import { Client } from '../../../client/index.ts';
+import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
 import { HOST_CHECKS_MAX } from '../../../registrator/consul/agent/host-checks.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
 import { startApiAgent } from '../api/agent.ts';
@@ -112,6 +112,6 @@ it('refuses more checks than the limit, and ids of other checks', async () => {
 });
 
 it('accepts documents of other programs in which `host` means something else', () => {
-  const read = readInstance('/catalog/', '/catalog/db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}');
-  expect(read).toMatchObject({ ip: '10.0.0.1', host: undefined });
+  const { instance } = readInstance('db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}') as InstanceRecord;
+  expect([instance.ip, instance.host]).toEqual(['10.0.0.1', undefined]);
 });

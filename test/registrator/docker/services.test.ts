@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ContainerInspect, engineAddress, negotiate } from '../../../lib/host/docker/engine.ts';
+import { formatEndpoint } from '../../../model/services/instance.ts';
 import { parseAddressRules } from '../../../registrator/address/rules.ts';
 import { parseTaggedRules } from '../../../registrator/address/tagged.ts';
 import { nanoseconds, signalNumber } from '../../../registrator/docker/container.ts';
@@ -8,7 +9,7 @@ import { parseFilter } from '../../../registrator/docker/filter.ts';
 import { type ContainerOptions, containerState, describeContainer } from '../../../registrator/docker/services.ts';
 import { anyAddress } from '../../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
-import { formatPlace, type Service } from '../../../registrator/service.ts';
+import type { Service } from '../../../registrator/service.ts';
 
 const options: ContainerOptions = {
   hostname: 'h1',
@@ -66,7 +67,7 @@ function container(over: Partial<ContainerInspect> = {}): ContainerInspect {
 }
 
 const places = (found: ContainerInspect, over: Partial<ContainerOptions> = {}, peer?: ContainerInspect): string[] =>
-  containerServices(found, over, peer).map((service) => `${service.name} ${service.id} ${formatPlace(service)}`);
+  containerServices(found, over, peer).map((service) => `${service.name} ${service.id} ${formatEndpoint(service)}`);
 
 describe('an address rule that applies to no address', () => {
   const Networks = { shop_db: { IPAddress: '172.20.0.5' }, shop_proxy: { IPAddress: '172.21.0.5' } };
@@ -297,10 +298,10 @@ describe('address rules', () => {
     ['network:other', undefined],
   ])('rule %s registers %s', (rules, place) => {
     const labels = { 'site.ip': '192.0.2.44/24' };
-    expect(containerServices(found(labels), address(rules)).map(formatPlace)).toEqual(
+    expect(containerServices(found(labels), address(rules)).map(formatEndpoint)).toEqual(
       place === undefined ? [] : [place],
     );
-    expect(containerServices(found({ ...labels, 'roster.address': rules })).map(formatPlace)).toEqual(
+    expect(containerServices(found({ ...labels, 'roster.address': rules })).map(formatEndpoint)).toEqual(
       place === undefined ? [] : [place],
     );
   });

@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { SwarmService } from '../../../lib/host/docker/engine.ts';
+import { formatEndpoint } from '../../../model/services/instance.ts';
 import { SwarmSource, type SwarmSourceOptions } from '../../../registrator/docker/swarm-source.ts';
 import { anyAddress } from '../../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
-import { formatPlace, type Service } from '../../../registrator/service.ts';
+import type { Service } from '../../../registrator/service.ts';
 import { eventually } from '../wait.ts';
 import { FakeEngine } from './fake-engine.ts';
 
@@ -72,7 +73,7 @@ describe('SwarmSource', () => {
   const running = [{ ServiceID: 's1', Status: { State: 'running' } }];
   const networks = [{ Id: 'n1', Name: 'front' }];
   const found = (): string[] =>
-    [...groups.values()].flat().map((one) => `${one.name} ${one.id} ${formatPlace(one)} ${one.state} ${one.tags}`);
+    [...groups.values()].flat().map((one) => `${one.name} ${one.id} ${formatEndpoint(one)} ${one.state} ${one.tags}`);
 
   it('registers the port that every node answers, while a task runs', async () => {
     engine.swarm = { '/services': [shop()], '/tasks': [], '/networks': networks };

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Instance } from '../../../client/discovery/instance.ts';
+import type { Instance } from '../../../model/services/instance.ts';
 import { localities } from '../../../registrator/xds/localities.ts';
 import { describeLocality } from './ads.ts';
 

@@ -1,0 +1,21 @@
+/** The output of failing checks, shortened for lists. */
+import type { FailedCheck } from '../../../model/services/failure.ts';
+import type { Instance } from '../../fleet/instance.ts';
+import { refusedPort } from '../../fleet/said.ts';
+import { t } from '../../text/text.ts';
+
+export function summarizeCheck({ output }: FailedCheck): string {
+  const port = refusedPort(output);
+  return port === undefined ? output : t('refuses port {port}', { port });
+}
+
+/** The most common output; '' if no agent has reported one. */
+export function summarizeFailures(instances: readonly Instance[]): string {
+  const said = new Map<string, number>();
+  for (const { checks } of instances) {
+    if (checks[0] === undefined) continue;
+    const words = summarizeCheck(checks[0]);
+    said.set(words, (said.get(words) ?? 0) + 1);
+  }
+  return [...said].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
+}

@@ -1,0 +1,62 @@
+/** Lists one level of the key tree. */
+import { type Bytes, fromText, toPath } from './bytes.ts';
+import { send } from './session.ts';
+
+/** One entry of a level: a key, or a group of keys with a common prefix. */
+export interface Child {
+  readonly name: Bytes;
+  /** The full name of the key, or the common prefix. */
+  readonly at: Bytes;
+  /** Number of keys in a group; undefined for a key. -1: not counted. */
+  readonly keys: number | undefined;
+}
+
+export interface Children {
+  readonly children: readonly Child[];
+  /** Cursor of the next page. */
+  readonly next: string | undefined;
+}
+
+export interface ChildrenOptions {
+  readonly separator: string;
+  readonly cursor: string | undefined;
+  readonly revision?: number;
+  /** Entries to read at least, if there are as many. */
+  readonly atLeast?: number;
+}
+
+/** Entries in a page. */
+const PAGE = 200;
+
+export async function readChildren(prefix: Bytes, options: ChildrenOptions): Promise<Children> {
+  const { separator, cursor, revision, atLeast = 0 } = options;
+  const query = [
+    `children&limit=${Math.max(PAGE, atLeast)}&delimiter=${encodeURIComponent(separator)}`,
+    ...(cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]),
+    ...(revision === undefined || cursor !== undefined ? [] : [`rev=${revision}`]),
+  ].join('&');
+  // Slashes are encoded, because browsers resolve `..` in a path.
+  const response = await send(`/kv/${toPath(prefix).replaceAll('/', '%2F')}?${query}`);
+  const { children, next } = (await response.json()) as { children: readonly WireChild[]; next?: string };
+  return { children: children.map(childOf), next };
+}
+
+interface WireChild {
+  readonly name: string;
+  readonly nameEncoding?: string;
+  readonly key?: string;
+  readonly keyEncoding?: string;
+  readonly prefix?: string;
+  readonly prefixEncoding?: string;
+  readonly keys?: number;
+}
+
+function childOf(wire: WireChild): Child {
+  const name = decoded(wire.name, wire.nameEncoding);
+  if (wire.prefix === undefined) return { name, at: decoded(wire.key!, wire.keyEncoding), keys: undefined };
+  return { name, at: decoded(wire.prefix, wire.prefixEncoding), keys: wire.keys ?? -1 };
+}
+
+function decoded(text: string, encoding: string | undefined): Bytes {
+  return encoding === 'base64' ? atob(text) : fromText(text);
+}

@@ -1,0 +1,38 @@
+/** Changes one key, unless another user has changed it since it was read. */
+import type { Bytes } from './bytes.ts';
+import { type Pair, pairOf, type WireRange } from './keys.ts';
+import { rpc } from './session.ts';
+
+/** `current`: the key has changed in the meantime; undefined if it was deleted. */
+export type Saved =
+  | { readonly ok: true; readonly revision: number }
+  | { readonly ok: false; readonly current: Pair | undefined };
+
+/**
+ * Writes `value` only if the key is still at `modRevision`; 0: only if it does not exist. Its lease stays. `reason` is
+ * for the history.
+ */
+export async function saveKey(key: Bytes, value: Bytes, modRevision: number, reason = ''): Promise<Saved> {
+  const put = { key: btoa(key), value: btoa(value), ignore_lease: modRevision > 0 };
+  return changeKey(key, modRevision, { request_put: put }, reason);
+}
+
+export async function deleteKey(key: Bytes, modRevision: number, reason = ''): Promise<Saved> {
+  return changeKey(key, modRevision, { request_delete_range: { key: btoa(key) } }, reason);
+}
+
+async function changeKey(key: Bytes, modRevision: number, operation: object, reason: string): Promise<Saved> {
+  const request = {
+    compare: [{ key: btoa(key), target: 'MOD', result: 'EQUAL', mod_revision: String(modRevision) }],
+    success: [operation],
+    failure: [{ request_range: { key: btoa(key) } }],
+  };
+  const answer = await rpc<{
+    succeeded?: boolean;
+    header: { revision: string };
+    responses?: readonly { response_range?: WireRange }[];
+  }>('kv/txn', request, reason);
+  if (answer.succeeded === true) return { ok: true, revision: Number(answer.header.revision) };
+  const current = answer.responses?.[0]?.response_range?.kvs?.[0];
+  return { ok: false, current: current === undefined ? undefined : pairOf(current) };
+}

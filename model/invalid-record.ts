@@ -1,0 +1,23 @@
+import { isObject } from './json.ts';
+
+/** What a reader returns for a value that it cannot use. Anybody with write permission may have stored it. */
+export class InvalidRecord {
+  readonly reason: string;
+
+  constructor(reason: string) {
+    this.reason = reason;
+  }
+}
+
+export function parseObject(text: string): Readonly<Record<string, unknown>> | InvalidRecord {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isObject(value) ? value : new InvalidRecord('the value must be a JSON object');
+  } catch {
+    return new InvalidRecord('the value is not valid JSON');
+  }
+}
+
+export function rejectField(name: string, expected: string): InvalidRecord {
+  return new InvalidRecord(`${name} must be ${expected}`);
+}

@@ -1,0 +1,18 @@
+/** The rules that turn the records of all layouts into the instances that receive traffic. */
+import type { Instance } from './instance.ts';
+import type { InstanceRecord } from './layout.ts';
+
+/** Keeps one record for each service and ID. `json` wins over `address`; otherwise the later record wins. */
+export function mergeRecords(records: Iterable<InstanceRecord>): InstanceRecord[] {
+  const merged = new Map<string, InstanceRecord>();
+  for (const record of records) {
+    const key = `${record.instance.name}/${record.instance.id}`;
+    if (record.layout === 'json' || merged.get(key)?.layout !== 'json') merged.set(key, record);
+  }
+  return [...merged.values()];
+}
+
+/** Whether outputs hand out the instance. Those that need a port, TCP or a positive weight check that as well. */
+export function isUsable({ state }: Pick<Instance, 'state'>): boolean {
+  return state === 'up';
+}

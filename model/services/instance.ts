@@ -1,0 +1,143 @@
+/** An instance of a service, and its stored value in the layouts `address` and `json`. */
+import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { isIntegerUpTo, isObject, isOneOf, isString } from '../json.ts';
+import { isInstanceAddress } from './ip-address.ts';
+
+export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;
+export type Protocol = (typeof PROTOCOLS)[number];
+
+const STATES = ['starting', 'up', 'failing', 'draining', 'maintenance'] as const;
+/**
+ * Only an instance that is `up` receives traffic.
+ * - `starting`: it is running, but its checks have not passed yet;
+ * - `failing`: a check is failing;
+ * - `draining`: it is finishing its current work before it stops;
+ * - `maintenance`: an operator has paused it.
+ */
+export type ServiceState = (typeof STATES)[number];
+
+const CHECK_STATUSES = ['passing', 'warning', 'critical'] as const;
+const PORT_MAX = 65_535;
+
+export interface Instance {
+  readonly name: string;
+  /** Unique within the service. */
+  readonly id: string;
+  /** IPv6 without brackets. */
+  readonly ip: string;
+  /** 0 if the instance has no port. */
+  readonly port: number;
+  readonly protocol: Protocol;
+  readonly state: ServiceState;
+  readonly weight: number;
+  readonly tags: readonly string[];
+  readonly attrs: Readonly<Record<string, string>>;
+  /** Additional endpoints (`ip:port`) by tag, such as `lan`. */
+  readonly addresses: Readonly<Record<string, string>>;
+  /** Present if the node has checks of its own. */
+  readonly host?: HostHealth | undefined;
+}
+
+/** The checks of a node. A critical one makes all its instances unhealthy. */
+export interface HostHealth {
+  /** The state that the instance would have without these checks. */
+  readonly state: ServiceState;
+  readonly checks: readonly HostCheck[];
+}
+
+export interface HostCheck {
+  readonly id: string;
+  readonly name: string;
+  readonly status: (typeof CHECK_STATUSES)[number];
+  readonly notes: string;
+  /** The output when the check entered this status. */
+  readonly output: string;
+  /** `http`, `tcp`, `grpc`, `script`, `ttl` or `maintenance`. */
+  readonly type: string;
+}
+
+/** What a writer supplies. The weight is derived from the state and the attribute `weight`. */
+export interface InstanceDefinition extends Omit<Instance, 'weight' | 'addresses'> {
+  readonly addresses?: Instance['addresses'];
+  /** Where the instance is defined: `docker:web-1`, `file:/etc/roster/db.toml`, `program:server.js`. */
+  readonly origin: string;
+}
+
+export type InstanceName = Pick<Instance, 'name' | 'id'>;
+
+/** The field order is fixed, so that an unchanged instance causes no write. */
+export function toDocument(definition: InstanceDefinition): object {
+  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host } = definition;
+  const weight = state === 'up' ? readWeightAttribute(attrs) : 0;
+  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host };
+}
+
+/** Ignores unknown fields, which newer agents and other writers may add. */
+export function readDocument({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
+  const fields = parseObject(text);
+  return fields instanceof InvalidRecord ? fields : readFields({ name, id }, fields);
+}
+
+function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, unknown>>): Instance | InvalidRecord {
+  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = [] } = fields;
+  const attrs = readStringMap(fields.attrs);
+  const addresses = readStringMap(fields.addresses);
+  if (!isString(ip) || !isInstanceAddress(ip)) return rejectField('ip', 'an IP address without a zone');
+  if (!isIntegerUpTo(port, PORT_MAX)) return rejectField('port', `an integer from 0 to ${PORT_MAX}`);
+  if (!isOneOf(protocol, PROTOCOLS)) return rejectField('protocol', `one of ${PROTOCOLS.join(', ')}`);
+  if (!isOneOf(state, STATES)) return rejectField('state', `one of ${STATES.join(', ')}`);
+  if (!isIntegerUpTo(weight, Number.MAX_SAFE_INTEGER)) return rejectField('weight', 'a non-negative integer');
+  if (!Array.isArray(tags) || !tags.every(isString)) return rejectField('tags', 'a list of strings');
+  if (attrs === undefined) return rejectField('attrs', 'an object of strings');
+  if (addresses === undefined) return rejectField('addresses', 'an object of strings');
+  const host = readHostHealth(fields.host);
+  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, ...(host && { host }) };
+}
+
+/** Drops the name `__proto__`, which is unsafe for callers that copy the map. */
+function readStringMap(value: unknown = {}): Readonly<Record<string, string>> | undefined {
+  if (!isObject(value)) return undefined;
+  const { __proto__: _, ...map } = value;
+  return Object.values(map).every(isString) ? (map as Record<string, string>) : undefined;
+}
+
+/** Other writers use `host` for a host name, so another form does not invalidate the instance. */
+function readHostHealth(value: unknown): HostHealth | undefined {
+  if (!isObject(value) || !isOneOf(value.state, STATES) || !Array.isArray(value.checks)) return undefined;
+  const checks: HostCheck[] = [];
+  for (const check of value.checks) {
+    if (!isObject(check)) return undefined;
+    const { id, name = '', status, notes = '', output = '', type = '' } = check;
+    if (!isString(id) || !isString(name) || !isOneOf(status, CHECK_STATUSES)) return undefined;
+    if (!isString(notes) || !isString(output) || !isString(type)) return undefined;
+    checks.push({ id, name, status, notes, output, type });
+  }
+  return { state: value.state, checks };
+}
+
+/** Returns `ip:port`, with brackets around an IPv6 address. */
+export function formatEndpoint({ ip, port }: Pick<Instance, 'ip' | 'port'>): string {
+  return ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`;
+}
+
+/** The protocol comes from the ID; see {@link formatDefaultId}. */
+export function readEndpoint({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
+  const [, v6, v4, digits] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(text) ?? [];
+  const protocol = PROTOCOLS.find((each) => id.endsWith(`:${each}`));
+  const instance = readFields({ name, id }, { ip: v6 ?? v4, port: Number(digits), protocol });
+  if (instance instanceof InvalidRecord || instance.port === 0) {
+    return new InvalidRecord('the value must be ip:port, with an IP address and a port from 1 to 65535');
+  }
+  return instance;
+}
+
+/** Returns `<hostname>:<unit>:<port>`, followed by the protocol unless it is TCP. */
+export function formatDefaultId(hostname: string, unit: string, port: number, protocol: Protocol): string {
+  return `${hostname}:${unit}:${port}${protocol === 'tcp' ? '' : `:${protocol}`}`;
+}
+
+/** The weight that an instance has while it is `up`. */
+export function readWeightAttribute(attrs: Instance['attrs']): number {
+  const weight = Number(attrs.weight ?? 1);
+  return Number.isInteger(weight) && weight >= 0 ? weight : 1;
+}

@@ -1,0 +1,45 @@
+/** The keys of instances: `<prefix>/<name>/<id>`, with `ip:port` (layout `address`) or a document (layout `json`). */
+import { InvalidRecord } from '../invalid-record.ts';
+import {
+  formatEndpoint,
+  type Instance,
+  type InstanceDefinition,
+  type InstanceName,
+  readDocument,
+  readEndpoint,
+  toDocument,
+} from './instance.ts';
+
+export const DEFAULT_PREFIXES = { address: '/services', json: '/catalog' } as const;
+export type InstanceLayout = keyof typeof DEFAULT_PREFIXES;
+
+export interface InstanceRecord {
+  readonly layout: InstanceLayout;
+  readonly instance: Instance;
+}
+
+/** `/services`, `services/` and `services` are equal, and the empty prefix is the root. */
+export function normalizePrefix(prefix: string): string {
+  const inner = prefix.replace(/^\/+|\/+$/g, '');
+  return inner === '' ? '' : `/${inner}`;
+}
+
+/** `prefix` has no trailing slash. */
+export function formatInstanceKey(prefix: string, { name, id }: InstanceName): string {
+  return `${prefix}/${name}/${id}`;
+}
+
+/** Returns undefined if the layout omits the instance: `address` can express neither a state nor a missing port. */
+export function writeInstance(layout: InstanceLayout, definition: InstanceDefinition): string | undefined {
+  if (layout === 'json') return JSON.stringify(toDocument(definition));
+  return definition.state === 'up' && definition.port !== 0 ? formatEndpoint(definition) : undefined;
+}
+
+/** `path` is the key without its prefix: `<name>/<id>`. The value determines the layout, whatever the prefix. */
+export function readInstance(path: string, value: string): InstanceRecord | InvalidRecord {
+  const [name, id, extra] = path.split('/', 3);
+  if (!name || !id || extra !== undefined) return new InvalidRecord('the key must be <prefix>/<name>/<id>');
+  const layout = value.startsWith('{') ? 'json' : 'address';
+  const instance = (layout === 'json' ? readDocument : readEndpoint)({ name, id }, value);
+  return instance instanceof InvalidRecord ? instance : { layout, instance };
+}

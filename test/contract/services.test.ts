@@ -1,0 +1,303 @@
+/** Tables of stored service records and overrides, and what every reader must make of them. */
+import { Resolver } from 'node:dns/promises';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { Client, connect } from '../../client/index.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { Actor } from '../e2e/road/stage.ts';
+import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/xds/ads.ts';
+import { freePort } from '../support/ports.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+
+const A = '127.0.0.1:80';
+const B = '127.0.0.2:80';
+const DOCUMENT = { ip: '127.0.0.1', port: 80 };
+
+type Reader = 'resolve' | 'dns' | 'consul' | 'prometheus' | 'xds';
+
+interface InstanceCase {
+  readonly title: string;
+  /** The values of one instance, by layout. */
+  readonly address?: string;
+  readonly json?: object | string;
+  /** Default `i`. */
+  readonly id?: string;
+  /** The endpoints that every reader hands out. */
+  readonly endpoints: readonly string[];
+  /** Readers that rightly differ. */
+  readonly except?: Partial<Record<Reader, readonly string[]>>;
+  /** The state in the console. */
+  readonly state: string;
+  /** Part of the reason that the console gives for an invalid record. */
+  readonly error?: string;
+}
+
+const invalid = (title: string, records: Partial<InstanceCase>, error: string): InstanceCase => ({
+  title,
+  ...records,
+  endpoints: [],
+  state: 'invalid',
+  error,
+});
+
+const INSTANCES: readonly InstanceCase[] = [
+  { title: 'an address', address: A, endpoints: [A], state: 'up' },
+  { title: 'an IPv6 address', address: '[::1]:80', endpoints: ['[::1]:80'], state: 'up' },
+  { title: 'a minimal document', json: DOCUMENT, endpoints: [A], state: 'up' },
+  { title: 'unknown fields', json: { ...DOCUMENT, rack: 7, host: 'web-1' }, endpoints: [A], state: 'up' },
+  { title: 'both layouts', address: B, json: DOCUMENT, endpoints: [A], state: 'up' },
+  ...['starting', 'failing', 'draining', 'maintenance'].map((state) => ({
+    title: `the state ${state}, and a leftover address`,
+    address: A,
+    json: { ...DOCUMENT, state },
+    endpoints: [],
+    // Prometheus scrapes every instance and gets the state as a label.
+    except: { prometheus: [A] },
+    state,
+  })),
+  // xDS has no weight 0.
+  { title: 'weight 0', json: { ...DOCUMENT, weight: 0 }, endpoints: [A], except: { xds: [] }, state: 'up' },
+  {
+    title: 'UDP',
+    json: { ...DOCUMENT, protocol: 'udp' },
+    endpoints: [A],
+    except: { prometheus: [], xds: [] },
+    state: 'up',
+  },
+  {
+    title: 'no port',
+    json: { ...DOCUMENT, port: 0 },
+    endpoints: [],
+    // Consul lists such an instance too.
+    except: { consul: ['127.0.0.1:0'] },
+    state: 'up',
+  },
+  {
+    title: 'a valid address and an invalid document',
+    address: A,
+    json: '{',
+    endpoints: [A],
+    // An agent reads only one layout, here `json`.
+    except: { dns: [], consul: [], prometheus: [], xds: [] },
+    state: 'up',
+    error: 'JSON',
+  },
+  invalid('a host name as ip', { json: { ...DOCUMENT, ip: 'db.example.com' } }, 'ip must be'),
+  invalid('a host name as address', { address: 'db.example.com:80' }, 'ip:port'),
+  invalid('an IPv6 zone', { json: { ...DOCUMENT, ip: 'fd00::1%eth0' } }, 'ip must be'),
+  invalid('an address without a port', { address: '127.0.0.1' }, 'ip:port'),
+  invalid('a port out of range', { address: '127.0.0.1:65536' }, 'ip:port'),
+  invalid('a port as a string', { json: { ...DOCUMENT, port: '80' } }, 'port must be'),
+  invalid('an unknown state', { json: { ...DOCUMENT, state: 'paused' } }, 'state must be'),
+  invalid('a negative weight', { json: { ...DOCUMENT, weight: -1 } }, 'weight must be'),
+  invalid('a number as an attribute', { json: { ...DOCUMENT, attrs: { rack: 7 } } }, 'attrs must be'),
+  invalid('truncated JSON', { json: '{"ip":' }, 'JSON'),
+  invalid('a slash in the ID', { id: 'a/b', json: DOCUMENT }, 'the key must'),
+];
+
+interface OverrideCase {
+  readonly value: string;
+  /** What the agent publishes and the console shows. */
+  readonly state: string;
+  readonly weight: number;
+  readonly error?: string;
+}
+
+const OVERRIDES: readonly OverrideCase[] = [
+  { value: '{"state":"draining"}', state: 'draining', weight: 1 },
+  { value: '{"state":"maintenance","weight":5}', state: 'maintenance', weight: 5 },
+  { value: '{"weight":0}', state: 'up', weight: 0 },
+  { value: '{}', state: 'up', weight: 1 },
+  { value: '{"state":"draining","reason":"disk swap"}', state: 'up', weight: 1, error: 'unknown field "reason"' },
+  { value: '{"state":"draining","weight":65536}', state: 'up', weight: 1, error: 'weight must be' },
+  { value: '{"state":"draining","weight":null}', state: 'up', weight: 1, error: 'weight must be' },
+  { value: '{"state":"up","weight":5}', state: 'up', weight: 1, error: 'state must be' },
+  { value: 'draining', state: 'up', weight: 1, error: 'JSON' },
+];
+
+/** Browser modules, whose types the tests do not have. */
+const load = (directory: string, name: string) => import(`../../console/${directory}/${name}.ts`);
+const [fleet, overrides, steps] = await Promise.all([
+  load('fleet', 'services'),
+  load('store', 'overrides'),
+  load('store', 'override-steps'),
+]);
+
+interface Agent {
+  readonly process: Actor;
+  readonly api: string;
+  readonly dns: Resolver;
+  readonly xdsPort: number;
+}
+
+let store: RunningRoster;
+let client: Client;
+let agents: Record<'address' | 'json', Agent>;
+
+async function startAgent(layout: string): Promise<Agent> {
+  const [apiPort, dnsPort, xdsPort] = [await freePort(), await freePort(), await freePort()];
+  const listeners = `--api 127.0.0.1:${apiPort} --dns-listen 127.0.0.1:${dnsPort} --xds-listen 127.0.0.1:${xdsPort}`;
+  const flags = `--no-docker --layout ${layout} --hostname ${layout} --ip 127.0.0.1 --allow-loopback ${listeners}`;
+  const dns = new Resolver({ timeout: 30_000 });
+  dns.setServers([`127.0.0.1:${dnsPort}`]);
+  const args = [rosterMain, 'registrator', '--endpoints', store.endpoint, ...flags.split(' ')];
+  return { process: new Actor(process.execPath, args), api: `http://127.0.0.1:${apiPort}`, dns, xdsPort };
+}
+
+/** `expect.poll` does not work in hooks. */
+const waitFor = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000 });
+const getJson = async <T>(url: string): Promise<T> => (await fetch(url)).json() as Promise<T>;
+const join = (ip: string, port: number): string => (ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`);
+
+function orNone(error: NodeJS.ErrnoException): never[] {
+  if (error.code !== 'ENOTFOUND' && error.code !== 'ENODATA') throw error;
+  return [];
+}
+
+const READERS: Record<Reader, (name: string, agent: Agent) => Promise<string[]>> = {
+  async resolve(name) {
+    const library = connect(store.endpoint);
+    try {
+      return (await library.resolve(name)).value.map(({ address }) => address);
+    } finally {
+      library.close();
+    }
+  },
+  async dns(name, { dns }) {
+    const records = await dns.resolveSrv(`${name}.service.roster`).catch(orNone);
+    const lookUp = (host: string) => dns.resolve4(host).catch(() => dns.resolve6(host));
+    return Promise.all(records.map(async ({ name: host, port }) => join((await lookUp(host))[0]!, port)));
+  },
+  async consul(name, { api }) {
+    type Entry = { Service: { Address: string; Port: number } };
+    const entries = await getJson<Entry[]>(`${api}/v1/health/service/${name}?passing`);
+    return entries.map(({ Service }) => join(Service.Address, Service.Port));
+  },
+  async prometheus(name, { api }) {
+    const groups = await getJson<{ targets: string[] }[]>(`${api}/sd/prometheus?service=${name}`);
+    return groups.flatMap(({ targets }) => targets);
+  },
+  async xds(name, { xdsPort }) {
+    const ads = new AdsClient(xdsPort);
+    try {
+      ads.send({ type_url: ENDPOINTS, resource_names: [name] });
+      const localities = endpointsIn(await ads.answer(1))[name] ?? [];
+      return [...localities.join(' ').matchAll(/(127[\d.]+|::1):(\d+)/g)].map(([, ip, port]) =>
+        join(ip!, Number(port)),
+      );
+    } finally {
+      ads.close();
+    }
+  },
+};
+
+/** Fills the console's mirrors from the store, and returns the instance that its screens get for `<name>/<id>`. */
+async function readConsole(fullName: string) {
+  const read = async (...prefixes: string[]) => {
+    const ranges = await Promise.all(prefixes.map((prefix) => client.getPrefix(prefix)));
+    const pairs = ranges.flatMap(({ kvs }) => kvs);
+    return new Map(
+      pairs.map(({ key, value, mod_revision, lease }) => [
+        key,
+        { key, value: Buffer.from(value).toString('latin1'), modRevision: mod_revision, lease: String(lease) },
+      ]),
+    );
+  };
+  fleet.mirror.pairs.value = await read('/services/', '/catalog/');
+  overrides.mirror.pairs.value = await read(OVERRIDES_PREFIX);
+  type Service = { name: string; instances: { id: string }[] };
+  return fleet.services.value.flatMap(({ name, instances }: Service) =>
+    instances.filter(({ id }) => `${name}/${id}` === fullName),
+  )[0];
+}
+
+const errorsMatching = (error: string | undefined) =>
+  error === undefined ? [] : [expect.objectContaining({ reason: expect.stringContaining(error) })];
+
+beforeAll(async () => {
+  vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  store = await startRoster();
+  client = new Client({ endpoints: [store.endpoint] });
+  for (const [i, { id = 'i', address, json }] of INSTANCES.entries()) {
+    if (address !== undefined) await client.put(`/services/s${i}/${id}`, address);
+    if (json !== undefined)
+      await client.put(`/catalog/s${i}/${id}`, typeof json === 'string' ? json : JSON.stringify(json));
+  }
+  for (const [i, { value }] of OVERRIDES.entries()) await client.put(`${OVERRIDES_PREFIX}o${i}/json:o${i}:80`, value);
+  await client.put(`${OVERRIDES_PREFIX}ready/json:ready:80`, '{"weight":7}');
+  agents = { address: await startAgent('address'), json: await startAgent('json') };
+  await waitFor(async () => expect(await READERS.dns('s0', agents.address)).toEqual([A]));
+  await waitFor(async () => expect(await READERS.dns('s2', agents.json)).toEqual([A]));
+  for (const agent of Object.values(agents))
+    await waitFor(() => expect(agent.process.errors).toContain('--xds-listen'));
+});
+afterAll(async () => {
+  vi.restoreAllMocks();
+  fleet.mirror.pairs.value = new Map();
+  overrides.mirror.pairs.value = new Map();
+  await Promise.all(Object.values(agents ?? {}).map((agent) => agent.process.end('SIGKILL')));
+  client?.close();
+  await store?.stop();
+});
+
+describe('instances', () => {
+  it.for(INSTANCES.map((row, i) => [row.title, row, `s${i}`] as const))('%s', async ([, row, name]) => {
+    const agent = row.json === undefined ? agents.address : agents.json;
+    for (const [reader, read] of Object.entries(READERS)) {
+      expect.soft(await read(name, agent), reader).toEqual(row.except?.[reader as Reader] ?? row.endpoints);
+    }
+    expect(await readConsole(`${name}/${row.id ?? 'i'}`)).toMatchObject({
+      state: row.state,
+      errors: errorsMatching(row.error),
+      ...(row.endpoints.length > 0 && { address: row.endpoints[0] }),
+    });
+  });
+});
+
+describe('overrides', () => {
+  const register = (name: string) =>
+    fetch(`${agents.json.api}/services`, { method: 'POST', body: JSON.stringify({ name, port: 80 }) });
+
+  async function readPublished(name: string): Promise<{ state: string; weight: number }> {
+    const pair = await client.get(`/catalog/${name}/json:${name}:80`);
+    const { state, attrs } = JSON.parse(Buffer.from(pair!.value).toString());
+    return { state, weight: Number(attrs.weight ?? 1) };
+  }
+
+  beforeAll(async () => {
+    // Once one override applies, the agent has read them all.
+    await register('ready');
+    await waitFor(async () => expect(await readPublished('ready')).toMatchObject({ weight: 7 }));
+  });
+
+  it.for(OVERRIDES.map((row, i) => [row.value, row, `o${i}`] as const))('%s', async ([, row, name]) => {
+    const { state, weight, error } = row;
+    await register(name);
+    await expect.poll(() => readPublished(name)).toEqual({ state, weight });
+    await expect.poll(() => READERS.dns(name, agents.json)).toEqual(state === 'up' ? [A] : []);
+    expect(await readConsole(`${name}/json:${name}:80`)).toMatchObject({
+      state,
+      weight,
+      errors: errorsMatching(error),
+    });
+  });
+
+  it.for([
+    ['drain', { state: 'draining' }, { state: 'draining', weight: 1 }],
+    ['weigh', { weight: 3 }, { state: 'up', weight: 3 }],
+  ] as const)('the console replaces an invalid override with one that applies (%s)', async ([name, change, result]) => {
+    const fullName = `${name}/json:${name}:80`;
+    await client.put(OVERRIDES_PREFIX + fullName, '{"state":"maintenance","reason":"disk swap"}');
+    await register(name);
+    await readConsole(fullName);
+    const { key, value } = steps.planOverride(fullName, change);
+    await client.put(key, value);
+    await expect.poll(() => readPublished(name)).toEqual(result);
+  });
+
+  it('the console does not show an instance as drained while no agent has applied the override', async () => {
+    await client.put('/services/static/i', A);
+    await client.put(`${OVERRIDES_PREFIX}static/i`, '{"state":"draining"}');
+    expect(await READERS.resolve('static', agents.address)).toEqual([A]);
+    expect(await readConsole('static/i')).toMatchObject({ state: 'up', isOverridePending: true });
+  });
+});
