@@ -42,9 +42,10 @@ export type WatchItem =
   | { kind: 'events'; revision: number; events: WatchEvent[]; header?: ResponseHeader }
   /**
    * The server has compacted the revision from which the watch must continue: the watch has ended. List the keys again
-   * and watch from there.
+   * and watch from there. With `reset`, the store was restored or rebuilt instead, and `compactRevision` is its current
+   * revision, which can be lower than those already delivered.
    */
-  | { kind: 'compacted'; compactRevision: number }
+  | { kind: 'compacted'; compactRevision: number; reset?: true }
   /** All events up to and including `revision` have been delivered (progress_notify). */
   | { kind: 'progress'; revision: number };
 
@@ -61,6 +62,27 @@ export interface WatchOptions extends Partial<Omit<WatchCreateRequest, 'key' | '
   onCreated?: (revision: number) => void;
   /** Called with the reason whenever no endpoint could be reached. The watch goes on trying. */
   onUnreachable?: (error: RosterError) => void;
+  /** Confirm periodically that the watch misses nothing. */
+  heartbeat?: WatchHeartbeat;
+  /** Replaces the watch's own record of what it has seen, which lacks the keys that existed when it started. */
+  history?: WatchHistory;
+}
+
+export interface WatchHeartbeat {
+  /** Default 4,000; read before each heartbeat. All watches of a client share one heartbeat, at the shortest interval. */
+  readonly intervalMs?: number | undefined;
+  /** Whether the caller has just read the keys, so that the first confirmation can wait for an interval. */
+  readonly isConfirmed?: boolean;
+  onConfirmed(): void;
+  /** Called with the reason whenever the stream breaks or a confirmation fails. The watch goes on trying. */
+  onUnconfirmed(error: Error): void;
+}
+
+export interface WatchHistory {
+  /** `events` are the only changes since the last call, up to and including `revision`. */
+  record(revision: number, events: readonly WatchEvent[], header?: ResponseHeader): void;
+  /** Resolves with the store's current revision if it no longer has the recorded history, otherwise with undefined. */
+  findReset(signal: AbortSignal): Promise<number | undefined>;
 }
 
 export interface KeepLeaseOptions extends CallOptions {
@@ -99,7 +121,7 @@ export interface EtcdClient {
   compact(revision: number, options?: CallOptions & { physical?: boolean }): Promise<void>;
   /**
    * Reconnects and resumes without limit, until `signal` fires, `return()` is called, or the revision to resume from is
-   * compacted.
+   * compacted or no longer part of the store's history.
    */
   watch(key: Key, options?: WatchOptions): AsyncIterableIterator<WatchItem>;
   /** Grants a lease and renews it in the background (one stream per client, every third of the TTL). */

@@ -42,8 +42,9 @@ import type { Credentials } from './login.ts';
 import { authorshipHeaders } from './options/authorship.ts';
 import { ownName } from './own-name.ts';
 import type { TlsOptions } from './tls.ts';
-import { Watch } from './watch.ts';
-import { WatchHub } from './watch-hub.ts';
+import { Checkpoint } from './watch/checkpoint.ts';
+import { Watch } from './watch/watch.ts';
+import { WatchHub } from './watch/watch-hub.ts';
 
 export interface ClientOptions extends Credentials {
   /** `host:port` or `http://`, `https://`, `unix://`, `unixs://` URLs; port 2379 when none is given. */
@@ -80,7 +81,10 @@ export class Client extends KeyCalls {
     this.#endpoints = new EndpointSet(options.endpoints, options.tls, options.connection, options);
     this.#timeoutMs = options.timeoutMs ?? 5_000;
     this.#dialTimeoutMs = options.dialTimeoutMs ?? 2_000;
-    this.#watches = new WatchHub(this.#endpoints);
+    this.#watches = new WatchHub(this.#endpoints, async (key, call) => {
+      const { header } = await this.range({ key, count_only: true }, call);
+      return header?.revision ?? 0;
+    });
     this.#leases = new LeaseKeeper(this.#endpoints, (id, options) => this.#revokeKept(id, options));
   }
 
@@ -120,11 +124,14 @@ export class Client extends KeyCalls {
 
   watch(key: Key, options: WatchOptions = {}): AsyncIterableIterator<WatchItem> {
     checkCall(options);
-    const { prefix: _prefix, rangeEnd: _rangeEnd, signal, whole, onCreated, onUnreachable, ...request } = options;
+    const { prefix: _prefix, rangeEnd: _rangeEnd, signal, ...rest } = options;
+    const { whole, onCreated, onUnreachable, heartbeat, history: given, ...request } = rest;
     const range = watchRange(key, options);
     this.#refuseWhenClosed();
-    const watch = new Watch(this.#watches, { ...request, ...range }, onCreated, whole);
-    watch.onUnreachable = onUnreachable;
+    const start = { revision: 0, startRevision: request.start_revision, isFiltered: Boolean(request.filters?.length) };
+    const history = given ?? new Checkpoint(this, range, start);
+    const hooks = { whole, onCreated, onUnreachable, heartbeat, history };
+    const watch = new Watch(this.#watches, { ...request, ...range }, hooks);
     this.#watches.add(watch);
     watch.onEnd = onAbort(signal, () => void watch.return());
     return watch;

@@ -36,6 +36,7 @@ export type { InstanceDetails, RegisterOptions, Registration } from './discovery
 export type { PickOptions, ResolveOptions, Service, ServiceInstance } from './discovery/service.ts';
 export { keyBytes, prefixRange } from './key.ts';
 export type { LeaseReference } from './lease-reference.ts';
+export type { Freshness, StaleCause } from './mirror/freshness.ts';
 export type { Author } from './options/authorship.ts';
 export type { KeptKey } from './presence/kept-key.ts';
 export type { KeepOptions } from './presence/kept-keys.ts';

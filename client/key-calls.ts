@@ -1,5 +1,4 @@
 /** The calls on keys that are made of others. Every kind of client has them. */
-import { RosterError } from '../core/errors.ts';
 import type {
   AuthorsRequest,
   AuthorsResponse,
@@ -34,20 +33,7 @@ import type {
 import { CALL_NAMES, namesCheck } from './call-options.ts';
 import { keyBytes, prefixRange, valueBytes } from './key.ts';
 import { leaseId } from './lease-reference.ts';
-
-/** Default size of a page, in pairs. */
-export const PAGE_PAIRS = 1_000;
-/** Limit on restarts of `getPrefix` after a compaction of its revision. */
-export const LISTING_ATTEMPTS_MAX = 5;
-
-export interface PageOptions extends CallOptions {
-  /** Maximum number of pairs on a page. Default 1,000. */
-  pageSize?: number;
-  /** Read the keys as they were at this revision; by default, as they are at the first page. */
-  revision?: number;
-  /** Leave out the values. */
-  keysOnly?: boolean;
-}
+import { PAGE_PAIRS, type PageOptions, readAll, readPages } from './pages.ts';
 
 /** Some of the pairs under a prefix, in the order of their keys. */
 export interface PairPage {
@@ -97,21 +83,7 @@ export abstract class KeyCalls implements EtcdClient {
     prefix: Key,
     options?: Omit<PageOptions, 'pageSize'>,
   ): Promise<{ kvs: KeyValue[]; revision: number }> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        const kvs: KeyValue[] = [];
-        let revision = 0;
-        for await (const page of this.pages(prefix, options)) {
-          revision = page.revision;
-          for (const pair of page.kvs) kvs.push(pair);
-        }
-        return { kvs, revision };
-      } catch (error) {
-        // The revision of the pages was compacted: start again at the current one.
-        const canMoveOn = error instanceof RosterError && error.code === 'Compacted' && !options?.revision;
-        if (!canMoveOn || attempt === LISTING_ATTEMPTS_MAX) throw error;
-      }
-    }
+    return readAll(this, prefixRange(prefix), options);
   }
 
   /**
@@ -119,18 +91,8 @@ export abstract class KeyCalls implements EtcdClient {
    * if that revision is compacted meanwhile.
    */
   async *pages(prefix: Key, options: PageOptions = {}): AsyncGenerator<PairPage, void, void> {
-    const { pageSize = PAGE_PAIRS, keysOnly = false, revision: wanted = 0, ...call } = options;
-    const { key, range_end } = prefixRange(prefix);
-    let revision = wanted;
-    let from = key;
-    for (;;) {
-      const page = await this.range({ key: from, range_end, limit: pageSize, revision, keys_only: keysOnly }, call);
-      if (revision === 0) revision = page.header?.revision ?? 0;
-      yield { kvs: page.kvs, revision };
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return;
-      from = `${last.key}\0`;
-    }
+    const paged = { ...options, pageSize: options.pageSize ?? PAGE_PAIRS };
+    for await (const { kvs, revision } of readPages(this, prefixRange(prefix), paged)) yield { kvs, revision };
   }
 
   async put(key: Key, value: string | Uint8Array, options?: CallTarget & { lease?: bigint }): Promise<PutResponse> {

@@ -3,6 +3,12 @@ import { GrpcStatus, otherError } from '../core/errors.ts';
 import { type ByteString, prefixEnd, toByteString, utf8ToByteString } from '../core/util/bytes.ts';
 import type { Key, WatchOptions } from './api.ts';
 
+/** Keys from `key` up to but excluding `range_end`; only `key` if `range_end` is empty. */
+export interface KeyRange {
+  readonly key: ByteString;
+  readonly range_end: ByteString;
+}
+
 /** Encodes text as UTF-8; bytes are unchanged. */
 export function keyBytes(key: Key): ByteString {
   return typeof key === 'string' ? utf8ToByteString(key) : toByteString(checked(key, 'key'));

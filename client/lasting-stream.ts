@@ -30,6 +30,7 @@ export class LastingStream<Req extends object, Res extends object> {
   #stream: Duplex<Req, Res> | undefined;
   /** The token with which the stream was opened. */
   #token: string | undefined;
+  #restartReason: RosterError | undefined;
 
   constructor(endpoints: EndpointSet, method: Callable<Req, Res>, owner: StreamOwner<Res>, options: StreamOptions) {
     this.#endpoints = endpoints;
@@ -52,15 +53,16 @@ export class LastingStream<Req extends object, Res extends object> {
     this.#stream = undefined;
   }
 
-  /** Replaces the current stream, as if it had failed. */
-  restart(): void {
+  /** Replaces the current stream, as if it had failed with `reason`. */
+  restart(reason?: RosterError): void {
+    this.#restartReason = reason;
     this.#stream?.cancel();
   }
 
   /** Replaces the current stream if `error`, which came in a response, asks for a new login. Returns whether it does. */
   renewLogin(error: RosterError): boolean {
     const renewable = this.#endpoints.login.renewable(error, this.#token);
-    if (renewable) this.restart();
+    if (renewable) this.restart(otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error }));
     return renewable;
   }
 
@@ -101,6 +103,7 @@ export class LastingStream<Req extends object, Res extends object> {
       if (!signal.aborted) {
         this.#stream = stream;
         this.#token = token;
+        this.#restartReason = undefined;
         this.#owner.opened();
       }
       const error = await ended;
@@ -110,7 +113,7 @@ export class LastingStream<Req extends object, Res extends object> {
         return otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: ${error.message}`, { cause: error });
       }
       this.#endpoints.failed(endpoint);
-      return error;
+      return this.#restartReason ?? error;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       if (!signal.aborted) this.#owner.unreachable?.(error);

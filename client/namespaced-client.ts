@@ -23,7 +23,16 @@ import {
   type TxnResponse,
   WatchCreateRequest,
 } from '../core/wire/messages.ts';
-import type { CallOptions, CallTarget, KeepLeaseOptions, KeptLease, Key, WatchItem, WatchOptions } from './api.ts';
+import type {
+  CallOptions,
+  CallTarget,
+  KeepLeaseOptions,
+  KeptLease,
+  Key,
+  WatchHistory,
+  WatchItem,
+  WatchOptions,
+} from './api.ts';
 import { keyBytes, watchRange } from './key.ts';
 import { KeyCalls } from './key-calls.ts';
 import { Namespace } from './namespace.ts';
@@ -59,10 +68,14 @@ export class NamespacedClient extends KeyCalls {
   }
 
   watch(key: Key, options: WatchOptions = {}): AsyncIterableIterator<WatchItem> {
-    const { prefix: _prefix, rangeEnd: _rangeEnd, ...rest } = options;
+    const { prefix: _prefix, rangeEnd: _rangeEnd, history, ...rest } = options;
     const range = this.#namespace.watch({ ...defaults(WatchCreateRequest), ...watchRange(key, options) });
     const rangeEnd = fromByteString(range.range_end);
-    const watch = this.#client.watch(fromByteString(range.key), { ...rest, rangeEnd });
+    const watch = this.#client.watch(fromByteString(range.key), {
+      ...rest,
+      rangeEnd,
+      ...(history && { history: this.#stripHistory(history) }),
+    });
     const stripped = (result: IteratorResult<WatchItem>): IteratorResult<WatchItem> => {
       if (!result.done && result.value.kind === 'events') {
         for (const event of result.value.events) this.#namespace.event(event);
@@ -75,6 +88,18 @@ export class NamespacedClient extends KeyCalls {
       [Symbol.asyncIterator]() {
         return this;
       },
+    };
+  }
+
+  /** `history` reads through this client, so it must record keys without the prefix. */
+  #stripHistory(history: WatchHistory): WatchHistory {
+    return {
+      record: (revision, events, header) => {
+        const copies = events.map(({ type, kv }) => ({ type, kv: { ...kv } }));
+        for (const event of copies) this.#namespace.event(event);
+        history.record(revision, copies, header);
+      },
+      findReset: (signal) => history.findReset(signal),
     };
   }
 

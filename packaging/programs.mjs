@@ -41,7 +41,9 @@ export const GROUPS = [
   },
   {
     name: 'client',
-    test: sources(/^(?:client\/(?!recipes|discovery|live|config|text|presence)|lib\/flags\/connection)/),
+    test: sources(
+      /^(?:client\/(?!mirror\/(?!freshness)|recipes|discovery|live|config|text|presence)|lib\/flags\/connection)/,
+    ),
     priority: 2,
   },
   // A program is in no group: others would run it with their imports.

@@ -9,12 +9,12 @@ import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 import { sleep, within } from '../../lib/host/wait.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
-import { prefixRange } from '../key.ts';
+import { type KeyRange, prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
+import { type RangeList, readConfirmed, waitForChange } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
-import { untilAnswered } from '../until-answered.ts';
 import type { Instance } from './canary.ts';
 import type { FollowedReleases } from './followed-releases.ts';
 import { type ConfigTree, isOption, mergeLayers } from './layers.ts';
@@ -102,14 +102,14 @@ export class Config<T = ConfigTree> extends Live<T> {
     this.#releases = await this.#followReleases();
     try {
       while (!signal.aborted) {
-        const snapshot = await untilAnswered(
-          signal,
-          () => this.#read(signal),
-          (error) => this.failed(error),
-        );
+        const read = await readConfirmed(this.mirrorOptions(signal), () => this.#read(signal));
+        if (read === undefined) return;
         const keysChanged = await this.#followKeyFile();
-        await this.#use(snapshot, signal);
-        await this.#untilChanged(snapshot.revision + 1, keysChanged, signal);
+        await this.#use(read.snapshot, signal);
+        await within(signal, (until) => {
+          const changed = waitForChange(this.#client, read.lists, this.mirrorOptions(until));
+          return keysChanged === undefined ? changed : Promise.race([changed, keysChanged(until)]);
+        });
         await sleep(SETTLE_MS, signal);
       }
     } finally {
@@ -178,7 +178,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     keepReads(this.#client, service, `${hostname()}:${process.pid}:${++told}`, keys, { signal });
   }
 
-  async #read(signal: AbortSignal): Promise<Snapshot> {
+  async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & KeyRange)[] }> {
     const ranges = this.#prefixes.map((prefix) => ({ ...defaults(RangeRequest), ...prefixRange(prefix) }));
     const success = [...ranges, ...(this.#releases?.ranges() ?? [])].map((request_range) => ({ request_range }));
     const { header, responses } = await this.#client.txn({ success }, { signal }).catch((error: unknown) => {
@@ -198,27 +198,12 @@ export class Config<T = ConfigTree> extends Live<T> {
         .map(([key, value]) => [key.slice(prefix.length), textOf(value)] as const);
       return { prefix, values: Object.fromEntries(pairs) };
     });
-    return { revision: header!.revision, layers };
-  }
-
-  /** Resolves when a key has changed at `fromRevision` or later, or when that can no longer be told. */
-  async #untilChanged(fromRevision: number, keysChanged: Wait | undefined, signal: AbortSignal): Promise<void> {
-    const watch = async (prefix: string, until: AbortSignal) => {
-      const items = this.#client.watch(prefix, {
-        prefix: true,
-        start_revision: fromRevision,
-        signal: until,
-        onCreated: () => this.reached(),
-        onUnreachable: (error) => this.failed(error),
-      });
-      for await (const { kind } of items) if (kind !== 'progress') return;
-    };
-    const prefixes = [...this.#prefixes, ...(this.#releases?.watched ?? [])];
-    await within(signal, async (until) => {
-      const changes = prefixes.map((prefix) => watch(prefix, until));
-      if (keysChanged !== undefined) changes.push(keysChanged(until));
-      await Promise.race(changes);
+    const { revision } = header!;
+    const lists = responses.map(({ response_range }, index) => {
+      const { key, range_end } = success[index]!.request_range;
+      return { key, range_end, revision, kvs: response_range!.kvs };
     });
+    return { snapshot: { revision, layers }, lists };
   }
 }
 

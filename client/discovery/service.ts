@@ -7,10 +7,11 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { mergeRecords } from '../../model/services/catalog.ts';
 import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../model/services/layout.ts';
 import { namesCheck, wrong } from '../call-options.ts';
-import { follow } from '../follow.ts';
+import { prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
+import { mirror } from '../mirror/mirror.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
 import { textOf } from '../text/entry.ts';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
@@ -121,12 +122,10 @@ export class Service extends Live<readonly ServiceInstance[]> {
   ): Promise<void> {
     const { prefix, values } = layer;
     const idOf = ({ key }: KeyValue) => byteStringToUtf8(key).slice(prefix.length);
-    const steps = follow(this.#client, prefix, signal, {
-      prefix: true,
-      onUnreachable: (error) => this.failed(error),
-      onWatching: () => this.reached(),
-    });
-    for await (const step of steps) {
+    // The first layer uses the default source, under which `Live` reports errors of its own.
+    const source = prefix === this.#prefixes[0] ? undefined : prefix;
+    for await (const step of mirror(this.#client, prefixRange(prefix), this.mirrorOptions(signal, source))) {
+      if (step.kind === 'progress') continue;
       if (step.kind === 'list') {
         values.clear();
         for (const kv of step.kvs) values.set(idOf(kv), textOf(kv.value));

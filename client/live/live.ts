@@ -6,6 +6,8 @@ import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
+import type { TailOptions } from '../mirror/mirror.ts';
 import { type Snapshot, SnapshotFile } from './snapshot-file.ts';
 
 export interface LiveOptions {
@@ -19,6 +21,8 @@ export interface LiveEvents<T> {
   change: [value: T];
   /** The state of the store cannot be read or used, and the last value stays. See {@link Live.problem}. */
   problem: [error: Error];
+  /** The value has become stale, or is current again. See {@link Live.freshness}. */
+  freshness: [freshness: Freshness];
 }
 
 interface Known<T> {
@@ -34,8 +38,12 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   readonly #forget: (() => void)[] = [];
   readonly #file: SnapshotFile | undefined;
   readonly #prefixes: readonly string[];
+  readonly #tracker = new FreshnessTracker((freshness) => this.#freshnessChanged(freshness));
   #known: Known<T> | undefined;
-  #problem: Error | undefined;
+  /** Why the keys make no valid value. */
+  #invalid: Error | undefined;
+  /** Why the keys cannot be read. */
+  #unreadable: Error | undefined;
   /** Ends the wait for the first value. */
   #first: { resolve(): void; reject(error: Error): void } | undefined;
   readonly #waiting = new Set<() => void>();
@@ -72,7 +80,12 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
 
   /** Why the value may not be that of the store: it cannot be reached, or its keys are not valid. */
   get problem(): Error | undefined {
-    return this.#problem;
+    return this.#unreadable ?? this.#invalid;
+  }
+
+  /** Whether the store has recently confirmed that no change is missing. */
+  get freshness(): Freshness {
+    return this.#tracker.freshness;
   }
 
   /**
@@ -109,6 +122,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   close(): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
+    this.#tracker.close();
     for (const forget of this.#forget) forget();
     this.#first?.reject(otherError(GrpcStatus.CANCELLED, 'closed before there was a value'));
     this.#wake();
@@ -123,7 +137,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     try {
       const value = await this.interpret(snapshot);
       if (this.#stop.signal.aborted) return undefined;
-      this.#problem = undefined;
+      this.#invalid = undefined;
       this.#show({ value, revision: snapshot.revision, source: 'store' });
       return undefined;
     } catch (error) {
@@ -136,12 +150,12 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     try {
       const value = await this.interpret(snapshot);
       if (this.#stop.signal.aborted) return;
-      this.#problem = undefined;
+      this.#invalid = undefined;
       this.#show({ value, revision: snapshot.revision, source: 'store' });
       if (this.isWorthSaving(value) || !(await this.#isSaved())) await this.#file?.save(snapshot);
     } catch (error) {
       if (this.#known === undefined) await instead?.();
-      this.failed(error as Error);
+      this.#fail(error as Error, 'invalid');
     }
   }
 
@@ -150,15 +164,32 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return (await this.#file?.read(this.#prefixes).catch(() => undefined)) !== undefined;
   }
 
-  /** The store answers again. */
-  protected reached(): void {
-    if (this.#problem instanceof RosterError && this.#problem.kind === 'unreachable') this.#problem = undefined;
+  /** The options for a mirror of the keys. `source` tells apart mirrors that run at the same time. */
+  protected mirrorOptions(signal: AbortSignal, source?: unknown): TailOptions {
+    return {
+      signal,
+      source,
+      tracker: this.#tracker,
+      onError: (error) => this.#fail(error, 'unreadable'),
+      onConfirmed: () => {
+        if (this.freshness.state === 'current') this.#unreadable = undefined;
+      },
+    };
   }
 
-  protected failed(error: Error): void {
+  #freshnessChanged(freshness: Freshness): void {
+    // A silent store causes no error.
+    if (freshness.state === 'stale' && this.#unreadable === undefined) {
+      this.#fail(otherError(GrpcStatus.UNAVAILABLE, freshness.reason), 'unreadable');
+    }
+    process.nextTick(() => (this as EventEmitter).emit('freshness', freshness));
+  }
+
+  #fail(error: Error, kind: 'invalid' | 'unreadable'): void {
     if (this.#stop.signal.aborted) return;
-    const isNew = this.#problem?.message !== error.message;
-    this.#problem = error;
+    const isNew = this.problem?.message !== error.message;
+    if (kind === 'invalid') this.#invalid = error;
+    else this.#unreadable = error;
     this.#first?.reject(error);
     if (isNew && this.#known !== undefined) this.#report(error);
   }
@@ -170,7 +201,8 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       try {
         await this.follow(signal);
       } catch (error) {
-        this.failed(error as Error);
+        if (!signal.aborted) this.#tracker.fail(undefined, error);
+        this.#fail(error as Error, 'unreadable');
       }
       await sleep(backoff.next(), signal);
     }
@@ -191,7 +223,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       this.close();
       throw reason;
     }
-    if (this.#problem !== undefined) this.#report(this.#problem);
+    if (this.problem !== undefined) this.#report(this.problem);
   }
 
   #show(known: Known<T>): void {

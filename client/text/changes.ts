@@ -1,13 +1,14 @@
-/** A watch that outlasts compactions: it lists the keys again and yields what differs from what it knows. */
+/** A watch that outlasts compactions and restores: it lists the keys again and yields what differs from what it knows. */
 import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import { checkCall, namesCheck } from '../call-options.ts';
-import { follow, type Step } from '../follow.ts';
 import { authorsOf } from '../history/authors.ts';
-import { keyBytes } from '../key.ts';
+import { keyBytes, watchRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
+import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
+import { type MirrorUpdate, mirror } from '../mirror/mirror.ts';
 import type { Author } from '../options/authorship.ts';
 import { untilAnswered } from '../until-answered.ts';
 import { type Entry, entryOf } from './entry.ts';
@@ -29,6 +30,8 @@ export interface ChangesOptions {
   signal?: AbortSignal;
   /** Called with the reason whenever no endpoint could be reached. The watch goes on trying. */
   onUnreachable?: (error: RosterError) => void;
+  /** Called when the watch becomes stale, and when it is current again. */
+  onFreshness?: (freshness: Freshness) => void;
 }
 
 const checkWatch = namesCheck<ChangesOptions>({
@@ -38,12 +41,13 @@ const checkWatch = namesCheck<ChangesOptions>({
   authors: 'call',
   signal: 'call',
   onUnreachable: 'call',
+  onFreshness: 'call',
 });
 
 interface AfterGap {
   /**
-   * Earlier changes of this key may be missing: the store has compacted them before they were delivered. This one was
-   * found by listing the keys again.
+   * Earlier changes of this key may be missing: the store has compacted them before they were delivered, or it was
+   * restored or rebuilt. This one was found by listing the keys again.
    */
   readonly gap: boolean;
 }
@@ -63,18 +67,24 @@ export class Changes implements AsyncIterableIterator<Change> {
   /** Resolves when the position is fixed: no change after that will be missed. */
   readonly started: Promise<void>;
   readonly #stop = new AbortController();
+  readonly #tracker: FreshnessTracker;
   readonly #changes: AsyncGenerator<Change, void, void>;
 
   constructor(client: KeyCalls, key: string, options: ChangesOptions = {}) {
     checkWatch('watch', options);
     checkCall(options);
-    const { prefix = false, initial = false, from, authors = false, signal, onUnreachable } = options;
-    const steps = follow(client, key, this.#stop.signal, {
-      prefix,
-      keysOnly: !initial,
+    const { prefix = false, initial = false, from, authors = false, signal, onUnreachable, onFreshness } = options;
+    // Later, so that an exception in the callback does not reach the client's stream.
+    this.#tracker = new FreshnessTracker((freshness) => onFreshness && process.nextTick(onFreshness, freshness));
+    onAbort(this.#stop.signal, () => this.#tracker.close());
+    const steps = mirror(client, watchRange(key, { prefix }), {
+      signal: this.#stop.signal,
+      tracker: this.#tracker,
+      isFatal: () => true,
+      onError: onUnreachable,
+      keysOnly: initial ? undefined : 'first',
       // The keys as they were before the first change that is wanted.
       ...(from !== undefined && { revision: Math.max(from - 1, 1) }),
-      ...(onUnreachable && { onUnreachable }),
     });
     const stop = () => this.#stop.abort();
     const forget = [onAbort(signal, stop), onAbort(client.closed, stop)];
@@ -87,6 +97,11 @@ export class Changes implements AsyncIterableIterator<Change> {
       for (const one of forget) one();
     });
     this.#changes = authors ? withAuthors(client, changes, this.#stop.signal, onUnreachable) : changes;
+  }
+
+  /** Whether the store has recently confirmed that no change is missing. */
+  get freshness(): Freshness {
+    return this.#tracker.freshness;
   }
 
   next(): Promise<IteratorResult<Change, void>> {
@@ -128,8 +143,8 @@ async function* withAuthors(
 }
 
 async function* changesOf(
-  first: Promise<IteratorResult<Step, void>>,
-  steps: AsyncGenerator<Step, void, void>,
+  first: Promise<IteratorResult<MirrorUpdate, void>>,
+  steps: AsyncGenerator<MirrorUpdate, void, void>,
   initial: boolean,
   onEnd: () => void,
 ): AsyncGenerator<Change, void, void> {
@@ -138,12 +153,13 @@ async function* changesOf(
   try {
     for (let step = await first; !step.done; step = await steps.next()) {
       const { value } = step;
+      if (value.kind === 'progress') continue;
       if (value.kind === 'events') {
         for (const { type, kv } of value.events) yield changeOf(known!, type === EventType.values.DELETE, kv);
       } else if (known === undefined) {
         known = new Map(value.kvs.map(({ key, mod_revision }) => [key, mod_revision]));
         if (initial) for (const kv of value.kvs) yield { type: 'put', gap: false, ...entryOf(kv) };
-      } else yield* differences(known, value.kvs, value.revision);
+      } else yield* differences(known, value);
     }
   } finally {
     onEnd();
@@ -160,10 +176,10 @@ function changeOf(known: Map<ByteString, number>, deleted: boolean, kv: KeyValue
 /** Writes come in the order of their revisions, then the deletions, whose revisions the store no longer knows. */
 function* differences(
   known: Map<ByteString, number>,
-  kvs: readonly KeyValue[],
-  revision: number,
+  { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>,
 ): Generator<Change, void, void> {
-  const written = kvs.filter(({ key, mod_revision }) => known.get(key) !== mod_revision);
+  // In another history, the same revision can have another value.
+  const written = kvs.filter(({ key, mod_revision }) => cause === 'reset' || known.get(key) !== mod_revision);
   written.sort((a, b) => a.mod_revision - b.mod_revision);
   for (const kv of written) {
     known.set(kv.key, kv.mod_revision);

@@ -1,6 +1,7 @@
 /** The keys under a prefix, read in pages at one revision. */
 import { wrong } from '../call-options.ts';
-import type { KeyCalls, PageOptions } from '../key-calls.ts';
+import type { KeyCalls } from '../key-calls.ts';
+import type { PageOptions } from '../pages.ts';
 import type { Entry } from './entry.ts';
 import { type EntryOptions, entriesWith, revisionAt } from './past.ts';
 

@@ -3,6 +3,7 @@
  * several. test/conformance/key-source.ts tests all of them.
  */
 import type { EtcdClient } from '../../client/api.ts';
+import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Change, KeyTree } from './key-tree.ts';
 import type { FollowedReleases } from './releases.ts';
@@ -15,6 +16,10 @@ export interface KeySource {
   readonly tree: KeyTree;
   /** Whether the source follows its backend by itself. Otherwise, {@link refresh} reads it. */
   readonly watching: boolean;
+  /** Undefined while no keys are requested. */
+  readonly freshness: Freshness | undefined;
+  /** The number of keys in the tree that the store has lost in a restore or rebuild. */
+  readonly retainedKeys: number;
   /** Why the keys may be out of date, in one sentence; undefined if they are not. */
   readonly trouble: string | undefined;
   /** The releases of the configurations among the keys, if this renderer takes part in their trials. */

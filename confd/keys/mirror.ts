@@ -1,31 +1,36 @@
 /**
- * A local copy of the watched keys: lists them at one revision and applies the watch events after it. All keys of a
- * snapshot are at the same revision of the store. The client handles lost connections.
+ * The renderer's tree of keys, fed by one mirror per range. All keys of a snapshot are at the same revision of the store,
+ * although the watches of the ranges advance independently.
  */
-import type { EtcdClient } from '../../client/api.ts';
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { Backoff, sleep } from '../../lib/host/wait.ts';
+import type { KeyRange } from '../../client/key.ts';
+import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
+import {
+  type ListCause,
+  type MirrorClient,
+  mirror,
+  type RangeList,
+  readConfirmed,
+} from '../../client/mirror/mirror.ts';
+import { describeStale, trackFreshness } from '../../client/mirror/report.ts';
+import { readAll } from '../../client/pages.ts';
+import { Checkpoint } from '../../client/watch/checkpoint.ts';
+import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
+import { type Event, EventType } from '../../core/wire/messages.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { isReport } from '../../model/prefixes.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
 import { Activity } from './activity.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
+import { RetainedKeys } from './retained-keys.ts';
 import { inScope, mergeScopes, rangesWith, type ScopeRange } from './scope.ts';
-import { StoreContact } from './store-contact.ts';
 import { StoredKeys, type Values } from './stored-keys.ts';
 
-/** Keys per page of a list. Reduced if a page is too large for one message. */
-export const LIST_PAGE_KEYS = 1_000;
 /** Limit on the ranges that are listed concurrently. */
 const LISTS_AT_ONCE = 16;
 /** With more keys, a warning says what they cost. The quota of the store is the only limit. */
 const MANY_KEYS = 500_000;
-/** Delay before a failed list or watch is retried; doubles from the minimum to the maximum. */
-export const RETRY_MIN_MS = 100;
-export const RETRY_MAX_MS = 5_000;
 /** Limit on checks whether quiet ranges are up to date. After that, they are listed again. */
 export const FENCES_MAX = 8;
 /** Time for a range that is behind to receive its events, before it is checked again. */
@@ -40,7 +45,8 @@ interface MirrorRange extends ScopeRange {
   lastWrite: number;
   /** Number of keys in the range, including those outside the scopes. */
   count: number;
-  loaded: boolean;
+  /** Undefined until the range is loaded. */
+  checkpoint: Checkpoint | undefined;
   /** Whether the log has said that there are many keys. */
   toldMany: boolean;
   readonly stop: AbortController;
@@ -48,9 +54,11 @@ interface MirrorRange extends ScopeRange {
 
 function unloaded({ start, end, scopes }: ScopeRange): MirrorRange {
   const stop = new AbortController();
-  return { start, end, scopes, frontier: 0, lastWrite: 0, count: 0, loaded: false, toldMany: false, stop };
+  return { start, end, scopes, frontier: 0, lastWrite: 0, count: 0, checkpoint: undefined, toldMany: false, stop };
 }
 
+const isLoaded = (range: MirrorRange): boolean => range.checkpoint !== undefined;
+const toKeyRange = ({ start, end }: ScopeRange): KeyRange => ({ key: start, range_end: end });
 const nameOf = ({ scopes }: ScopeRange): string => JSON.stringify(scopes);
 
 /** Returns the key as text, or undefined if it is not UTF-8. */
@@ -62,9 +70,10 @@ function keyText(key: ByteString): string | undefined {
 export class Mirror implements KeySource {
   readonly tree = new KeyTree();
   readonly #stored = new StoredKeys(this.tree);
-  readonly #client: EtcdClient;
+  readonly #client: MirrorClient;
   readonly #log: Logger;
-  readonly #contact: StoreContact;
+  readonly #tracker: FreshnessTracker;
+  readonly #retained: RetainedKeys;
   readonly watching: boolean;
   readonly #manyKeys: number;
   readonly #listeners = new Set<ChangeListener>();
@@ -73,21 +82,38 @@ export class Mirror implements KeySource {
   readonly #work = new Set<Promise<void>>();
   /** In key order. */
   #ranges: MirrorRange[] = [];
+  #scopes: readonly string[] = [];
 
   /**
    * With `watch`, ranges are loaded and followed automatically. Otherwise, {@link refresh} lists them. A range with more
    * than `manyKeys` is worth a warning.
    */
-  constructor(client: EtcdClient, log: Logger, options: { watch: boolean; manyKeys?: number }) {
+  constructor(client: MirrorClient, log: Logger, options: { watch: boolean; manyKeys?: number; retainMs?: number }) {
     this.#manyKeys = options.manyKeys ?? MANY_KEYS;
     this.#client = client;
     this.#log = log;
-    this.#contact = new StoreContact(log);
+    this.#tracker = trackFreshness('renderer', log);
+    const keys = {
+      scopes: () => this.#scopes,
+      under: (scope: string) => this.#stored.under(scope),
+      release: (released: readonly string[]) => this.#release(released),
+    };
+    this.#retained = new RetainedKeys(keys, options.retainMs);
     this.watching = options.watch;
   }
 
+  get freshness(): Freshness | undefined {
+    return this.#ranges.length === 0 ? undefined : this.#tracker.freshness;
+  }
+
+  get retainedKeys(): number {
+    return this.#retained.size;
+  }
+
   get trouble(): string | undefined {
-    return this.#contact.trouble;
+    const { size } = this.#retained;
+    const retained = `the files still show ${size} ${size === 1 ? 'key' : 'keys'} that the store has lost`;
+    return describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
   }
 
   /** `listener` is called synchronously after each revision that changed something, with all of its changes. */
@@ -98,15 +124,20 @@ export class Mirror implements KeySource {
   /** Sets the scopes to load. Unchanged ranges stay loaded; keys outside all scopes are dropped. */
   setScopes(scopes: Iterable<string>): void {
     const before = new Map(this.#ranges.map((range) => [nameOf(range), range]));
-    this.#ranges = mergeScopes(scopes).map((range) => before.get(nameOf(range)) ?? unloaded(range));
+    this.#scopes = [...new Set(scopes)];
+    this.#ranges = mergeScopes(this.#scopes).map((range) => before.get(nameOf(range)) ?? unloaded(range));
     // Ranges that are kept leave the map.
     const added = this.#ranges.filter((range) => !before.delete(nameOf(range)));
     const gone = [...before.values()];
-    for (const range of gone) range.stop.abort();
+    for (const range of gone) {
+      range.stop.abort();
+      this.#tracker.forget(range);
+    }
     const dropped: Change[] = [];
     for (const scope of gone.flatMap((range) => range.scopes)) {
       for (const key of this.#stored.under(scope)) {
         if (this.#rangeOf(key) !== undefined) continue;
+        this.#retained.forget(key);
         const change = this.#stored.delete(key);
         if (change !== undefined) dropped.push(change);
       }
@@ -117,13 +148,19 @@ export class Mirror implements KeySource {
 
   /** Lists all ranges again at one revision. Rejects if the store does not answer. */
   async refresh(signal: AbortSignal): Promise<void> {
-    await this.#list(this.#ranges, signal);
+    try {
+      await this.#list(this.#ranges, signal);
+      this.#tracker.confirm(this);
+    } catch (error) {
+      if (!signal.aborted) this.#tracker.fail(this, error);
+      throw error;
+    }
   }
 
   revisionOf(scopes: readonly string[]): number | undefined {
     const ranges = this.#rangesOf(scopes);
     const newest = Math.max(0, ...ranges.map((range) => range.lastWrite));
-    if (ranges.some((range) => !range.loaded || range.frontier < newest)) return undefined;
+    if (ranges.some((range) => !isLoaded(range) || range.frontier < newest)) return undefined;
     return ranges.length === 0 ? 0 : Math.min(...ranges.map((range) => range.frontier));
   }
 
@@ -141,7 +178,7 @@ export class Mirror implements KeySource {
       const revision = this.revisionOf(scopes);
       if (revision !== undefined) return use(this.tree, revision);
       const ranges = this.#rangesOf(scopes);
-      if (ranges.some((range) => !range.loaded)) {
+      if (!ranges.every(isLoaded)) {
         await this.#activity.next(signal);
         continue;
       }
@@ -160,7 +197,7 @@ export class Mirror implements KeySource {
       if (behind.length === 0) return;
       // Most often, the events are on their way.
       if (this.watching) await Promise.race([this.#activity.next(signal), sleep(FENCE_PAUSE_MS, signal)]);
-      if (this.watching && behind.some((range) => !range.loaded)) continue;
+      if (this.watching && !behind.every(isLoaded)) continue;
       if (this.watching && fences++ < FENCES_MAX) await this.#fence(behind, signal);
       else await this.#list(behind, signal);
     }
@@ -168,7 +205,7 @@ export class Mirror implements KeySource {
 
   /** Shows `values` in place of all keys below `prefix`, or the keys again without them. All at once. */
   replace(prefix: string, values: Values | undefined): void {
-    this.#publish(this.#stored.replace(prefix, values), Math.max(0, ...this.#ranges.map(({ frontier }) => frontier)));
+    this.#publish(this.#stored.replace(prefix, values), this.#newestRevision());
   }
 
   /** Stops all watches. Resolves when all background work has ended. */
@@ -176,7 +213,20 @@ export class Mirror implements KeySource {
     this.#stopped.abort();
     for (const range of this.#ranges) range.stop.abort();
     await Promise.all(this.#work);
-    this.#contact.close();
+    this.#tracker.close();
+    this.#retained.close();
+  }
+
+  #newestRevision(): number {
+    return Math.max(0, ...this.#ranges.map(({ frontier }) => frontier));
+  }
+
+  #release(keys: readonly string[]): void {
+    if (keys.length > 0) this.#log.info({ keys: keys.length }, 'dropping the keys that the store has lost');
+    this.#publish(
+      keys.flatMap((key) => this.#stored.delete(key) ?? []),
+      this.#newestRevision(),
+    );
   }
 
   #spawn(work: Promise<void>): void {
@@ -192,58 +242,34 @@ export class Mirror implements KeySource {
     return [...new Set(scopes.flatMap((scope) => rangesWith(this.#ranges, scope)))];
   }
 
-  /** Lists new ranges at one revision, retrying until it succeeds, and then follows each of them. */
-  async #load(ranges: MirrorRange[]): Promise<void> {
-    const signal = this.#stopped.signal;
-    const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
-    while (!signal.aborted) {
-      const live = ranges.filter((range) => !range.stop.signal.aborted);
-      if (live.length === 0) return;
-      try {
-        await this.#list(live, signal);
-        for (const range of live) this.#spawn(this.#follow(range));
-        return;
-      } catch (error) {
-        if (signal.aborted) return;
-        const retryMs = backoff.next();
-        this.#log.warn({ error: messageOf(error), retryMs }, 'cannot list the keys; retrying');
-        await sleep(retryMs, signal);
-      }
+  /** Lists new ranges at one revision, retrying until it succeeds, and then watches each of them. */
+  async #load(ranges: readonly MirrorRange[]): Promise<void> {
+    const { signal } = this.#stopped;
+    const requested = (): MirrorRange[] => ranges.filter((range) => !range.stop.signal.aborted);
+    await readConfirmed({ signal, tracker: this.#tracker, source: ranges }, () => this.#list(requested(), signal));
+    for (const range of requested()) {
+      this.#tracker.confirm(range);
+      this.#spawn(this.#watch(range));
     }
+    this.#tracker.forget(ranges);
   }
 
-  async #follow(range: MirrorRange): Promise<void> {
-    const signal = range.stop.signal;
-    const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
-    let listed = true;
-    while (!signal.aborted) {
-      try {
-        if (!listed) await this.#list([range], signal);
-        listed = false;
-        const watch = this.#client.watch(fromByteString(range.start), {
-          rangeEnd: fromByteString(range.end),
-          start_revision: range.frontier + 1,
-          progress_notify: true,
-          signal,
-          onCreated: () => this.#contact.answered(),
-          onUnreachable: (error) => this.#contact.lost(error),
-        });
-        for await (const item of watch) {
-          if (signal.aborted) return;
-          backoff.reset();
-          if (item.kind === 'events') this.#applyEvents(range, item.events, item.revision);
-          else if (item.kind === 'progress') this.#advance(range, item.revision);
-          else
-            this.#log.info(
-              { compactRevision: item.compactRevision },
-              'the store has compacted the revisions that the watch needs; listing the keys again',
-            );
-        }
-      } catch (error) {
-        if (signal.aborted) return;
-        this.#log.warn({ error: messageOf(error) }, 'watch failed; listing the keys again');
+  async #watch(range: MirrorRange): Promise<void> {
+    const { signal } = range.stop;
+    const options = { signal, tracker: this.#tracker, source: range, from: range.checkpoint };
+    for await (const update of mirror(this.#client, toKeyRange(range), options)) {
+      if (signal.aborted) return;
+      if (update.kind === 'events') this.#applyEvents(range, update.events, update.revision);
+      else if (update.kind === 'progress') this.#advance(range, update.revision);
+      else {
+        if (update.cause === 'gap')
+          this.#log.info({}, 'the store has compacted undelivered changes; listed the keys again');
+        range.checkpoint = update.checkpoint;
+        // A list made in the meantime may be newer.
+        if (update.cause !== 'reset' && range.frontier > update.revision) continue;
+        this.#publish(this.#replace(range, update, update.cause), update.revision);
+        this.#activity.tell();
       }
-      await sleep(backoff.next(), signal);
     }
   }
 
@@ -258,6 +284,7 @@ export class Mirror implements KeySource {
       else if (kv.create_revision === kv.mod_revision) range.count++;
       const key = this.#keyIn(range, kv.key);
       if (key === undefined) continue;
+      this.#retained.forget(key);
       const change = deleted ? this.#stored.delete(key) : this.#stored.set(key, valueText(kv.value));
       if (change !== undefined) changes.push(change);
     }
@@ -289,40 +316,61 @@ export class Mirror implements KeySource {
 
   /** Lists `ranges` at one revision and updates the tree. Publishes only real differences. */
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
+    const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;
-    const lists: KeyValue[][] = [];
     while (lists.length < ranges.length) {
       // The first list chooses the revision for the others.
       const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : LISTS_AT_ONCE));
-      for (const list of await Promise.all(next.map((range) => this.#pages(range, revision, signal)))) {
-        revision = list.revision;
-        lists.push(list.kvs);
-      }
+      lists.push(...(await Promise.all(next.map((range) => this.#listRange(range, revision, signal)))));
+      revision = lists[0]?.list.revision ?? 0;
     }
-    const changes: Change[] = [];
-    ranges.forEach((range, index) => {
-      // The watch may be ahead of the list, or the range may have been dropped.
-      if (range.stop.signal.aborted || (range.loaded && range.frontier > revision)) return;
-      this.#replace(range, lists[index]!, revision, changes);
+    const changes = lists.flatMap(({ range, list, isReset }) => {
+      // The range may have been dropped, or its watch may be ahead of the list.
+      if (range.stop.signal.aborted || (!isReset && range.frontier > revision)) return [];
+      const found = this.#replace(range, list, isReset ? 'reset' : 'start');
+      // A running watch keeps its own checkpoint up to date.
+      if (!this.watching || !isLoaded(range)) range.checkpoint = new Checkpoint(this.#client, toKeyRange(range), list);
+      return found;
     });
     this.#publish(changes, revision);
     this.#activity.tell();
   }
 
-  #replace(range: MirrorRange, kvs: readonly KeyValue[], revision: number, changes: Change[]): void {
+  async #listRange(
+    range: MirrorRange,
+    revision: number,
+    signal: AbortSignal,
+  ): Promise<{ range: MirrorRange; list: RangeList; isReset: boolean }> {
+    const { frontier, count, checkpoint } = range;
+    const list = await readAll(this.#client, toKeyRange(range), { revision, signal });
+    const isSuspect = list.revision < frontier || list.kvs.length < count;
+    return { range, list, isReset: isSuspect && (await checkpoint?.findReset(signal)) !== undefined };
+  }
+
+  /** Returns the differences from the tree. */
+  #replace(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): Change[] {
+    const changes: Change[] = [];
     const seen = new Set<string>();
+    let isReset = cause === 'reset';
     for (const kv of kvs) {
       const key = this.#keyIn(range, kv.key);
       if (key === undefined) continue;
       seen.add(key);
+      this.#retained.forget(key);
       const change = this.#stored.set(key, valueText(kv.value));
-      if (change !== undefined) changes.push(change);
+      if (change === undefined) continue;
+      changes.push(change);
+      // An old write that the tree does not have belongs to another history, also if the revision was bumped.
+      isReset ||= kv.mod_revision <= range.frontier;
     }
-    for (const scope of range.scopes) {
-      for (const key of this.#stored.under(scope)) {
-        const change = seen.has(key) ? undefined : this.#stored.delete(key);
-        if (change !== undefined) changes.push(change);
-      }
+    const missing = range.scopes.flatMap((scope) => this.#stored.under(scope)).filter((key) => !seen.has(key));
+    if (isReset) {
+      this.#tracker.noteReset();
+      this.#retained.retainAfterReset(missing);
+    } else if (cause === 'gap') this.#retained.retainAfterGap(missing);
+    for (const key of missing) {
+      const change = this.#retained.has(key) ? undefined : this.#stored.delete(key);
+      if (change !== undefined) changes.push(change);
     }
     if (seen.size > this.#manyKeys && !range.toldMany) {
       range.toldMany = true;
@@ -333,34 +381,7 @@ export class Mirror implements KeySource {
     range.frontier = revision;
     // A list does not show deletions, so the last write may have been at any revision up to this one.
     range.lastWrite = revision;
-    range.loaded = true;
-  }
-
-  async #pages(
-    range: ScopeRange,
-    atRevision: number,
-    signal: AbortSignal,
-  ): Promise<{ kvs: KeyValue[]; revision: number }> {
-    const kvs: KeyValue[] = [];
-    let limit = LIST_PAGE_KEYS;
-    let revision = atRevision;
-    let key = range.start;
-    for (;;) {
-      try {
-        const page = await this.#client.range({ key, range_end: range.end, limit, revision }, { signal });
-        this.#contact.answered();
-        if (revision === 0) revision = page.header?.revision ?? 0;
-        for (const kv of page.kvs) kvs.push(kv);
-        const last = page.kvs.at(-1);
-        if (!page.more || last === undefined) return { kvs, revision };
-        key = `${last.key}\0`;
-      } catch (error) {
-        if (error instanceof RosterError && error.kind === 'unreachable' && !signal.aborted) this.#contact.lost(error);
-        const tooLarge = error instanceof RosterError && error.status === GrpcStatus.RESOURCE_EXHAUSTED;
-        if (!tooLarge || limit === 1) throw error;
-        limit = Math.ceil(limit / 4);
-      }
-    }
+    return changes;
   }
 
   /** Asks the store whether anything was written to quiet ranges. If not, they advance to the current revision. */

@@ -5,6 +5,8 @@
 import type { RequestListener } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { UsageError } from '../../core/util/usage-error.ts';
+import type { Freshness } from '../../client/mirror/freshness.ts';
+import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import type { RendererHooks } from '../events.ts';
@@ -18,8 +20,10 @@ export interface StatusReport {
   resources: readonly ResourceStatus[];
   /** Invalid resource files. */
   files: readonly { file: string; error: string }[];
-  /** Why the files may be out of date, for example because the store does not answer. */
+  /** Why the files may be out of date, for example because the store is unreachable. */
   trouble?: string | undefined;
+  /** Missing in the report of version 0.2.0. */
+  readers?: Readers;
 }
 
 /** The part of the renderer that the monitor uses. */
@@ -28,6 +32,8 @@ export interface Watched {
   /** Whether the resource files have been read. */
   readonly isDefined: boolean;
   readonly trouble?: string | undefined;
+  readonly freshness?: Freshness | undefined;
+  readonly retainedKeys?: number;
   readonly definitionErrors: readonly { file: string; message: string }[];
 }
 
@@ -87,6 +93,13 @@ export class Monitor {
       ...named('targets', 'Target files, by state.', ['state']),
       collect() {
         collectStates(this);
+      },
+    });
+    const retainedKeys = () => this.#watched?.retainedKeys ?? 0;
+    new Gauge({
+      ...named('retained_keys', 'Keys that the files show although the store has lost them in a restore or rebuild.'),
+      collect() {
+        this.set(retainedKeys());
       },
     });
     const revision = () => this.#report().revision;
@@ -164,7 +177,11 @@ export class Monitor {
     const resources = this.#watched?.status() ?? [];
     const files = (this.#watched?.definitionErrors ?? []).map(({ file, message }) => ({ file, error: message }));
     const revision = Math.max(0, ...resources.map((resource) => resource.revision));
-    return { revision, resources, files, trouble: this.#watched?.trouble };
+    return { revision, resources, files, trouble: this.#watched?.trouble, readers: this.#readers() };
+  }
+
+  #readers(): Readers {
+    return { renderer: this.#watched?.freshness };
   }
 
   /**
@@ -184,10 +201,11 @@ export class Monitor {
       text: `${JSON.stringify(value)}\n`,
     });
     const path = url.split('?')[0];
-    if (path === '/health') return json(200, { health: 'true', warning: this.#watched?.trouble });
+    if (path === '/health') return json(200, reportHealth(url, this.#readers(), this.#watched?.trouble));
     if (path === '/status') return json(200, this.#report());
     if (path === '/metrics') {
-      return { status: 200, type: this.#registry.contentType, text: await this.#registry.metrics() };
+      const text = `${await this.#registry.metrics()}\n${formatFreshnessMetrics(this.#readers())}`;
+      return { status: 200, type: this.#registry.contentType, text };
     }
     if (path !== '/ready')
       return json(404, { error: 'not found; available are /health, /ready, /metrics and /status' });

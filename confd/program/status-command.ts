@@ -40,10 +40,12 @@ function seconds(untilMs: number, nowMs: number): string {
 }
 
 /** Formats the report as a table. */
-export function statusTable({ resources, files, trouble }: StatusReport, nowMs: number): string {
+export function statusTable({ resources, files, trouble, readers }: StatusReport, nowMs: number): string {
+  const isStale = readers?.renderer?.state === 'stale';
   const rows = resources.map(({ dest, state, revision, nextRetryMs, error }) => {
     const retry = nextRetryMs === undefined ? '-' : seconds(nextRetryMs, nowMs);
-    return [dest, state, String(revision), retry, error === undefined ? '-' : `${error.stage}: ${error.message}`];
+    const shown = isStale && state === 'in sync' ? 'stale' : state;
+    return [dest, shown, String(revision), retry, error === undefined ? '-' : `${error.stage}: ${error.message}`];
   });
   const table = [['FILE', 'STATE', 'REVISION', 'NEXT RETRY', 'LAST ERROR'], ...rows];
   const widths = table[0]!.map((_, column) => Math.max(...table.map((row) => row[column]!.length)));

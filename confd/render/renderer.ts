@@ -2,6 +2,8 @@
  * The renderer: keeps the targets of all resources in one confd folder up to date with one source of keys. Reloads
  * changed definitions and compares the targets with the disk at every interval.
  */
+import type { Freshness } from '../../client/mirror/freshness.ts';
+import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -13,7 +15,7 @@ import type { RendererHooks } from '../events.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
 import type { KeyOrigin, KeySource } from '../keys/key-source.ts';
 import type { Change } from '../keys/key-tree.ts';
-import { Mirror, RETRY_MAX_MS, RETRY_MIN_MS } from '../keys/mirror.ts';
+import { Mirror } from '../keys/mirror.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { fillAction } from '../reload/reload-action.ts';
@@ -247,6 +249,15 @@ export class Renderer {
   /** Invalid resource files. */
   get definitionErrors(): readonly { file: string; message: string }[] {
     return this.#definitionErrors;
+  }
+
+  get freshness(): Freshness | undefined {
+    return this.#mirror?.freshness;
+  }
+
+  /** The number of keys that templates see although the store has lost them. */
+  get retainedKeys(): number {
+    return this.#mirror?.retainedKeys ?? 0;
   }
 
   /** Why the files may be out of date although they are in sync; undefined if they are not. */

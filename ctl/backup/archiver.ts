@@ -3,12 +3,16 @@
  * long as the store has not compacted what came after.
  */
 import { type FileHandle, open } from 'node:fs/promises';
-import type { WatchItem } from '../../client/index.ts';
+import type { WatchEvent, WatchItem } from '../../client/index.ts';
+import { prefixRange } from '../../client/key.ts';
+import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
+import { readConfirmed, type TailOptions, tail } from '../../client/mirror/mirror.ts';
+import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { RosterError } from '../../core/errors.ts';
 import { CHANGES_MAX } from '../../core/wire/history.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { backupFiles, backupPath } from '../../server/storage/snapshot/backup-folder.ts';
+import { backupFiles, backupPath, setAsideBackups } from '../../server/storage/snapshot/backup-folder.ts';
 import { type ArchivedChanges, archiveRecord, readArchiveFile } from '../../server/storage/snapshot/change-archive.ts';
 import type { Context } from '../context.ts';
 
@@ -20,16 +24,22 @@ const RETRY_MS = 5_000;
 const AUTHORS_TIMEOUT_MS = 1_000;
 /** Memory of a change beyond its key and value, about. */
 const RECORD_BYTES = 200;
+const EVERYTHING = prefixRange('');
 
 export class ChangeArchiver {
   /** Resolves when the first file has been created, or the command was interrupted. */
   readonly begun: Promise<void>;
   readonly #context: Context;
   readonly #folder: string;
+  readonly #tracker: FreshnessTracker;
   #begin!: () => void;
   #incomplete = new AbortController();
   /** The last revision that is in the files; 0 if it is not known yet. */
   #revision = 0;
+  /** The last change in the files, by which a store with another history is recognized. */
+  #lastEvent: WatchEvent | undefined;
+  /** When the store first failed after its last confirmation. Later snapshots may belong to another history. */
+  #interruptedMs: number | undefined;
   /** Changes up to this revision were lost. */
   #lost = 0;
   #file: FileHandle | undefined;
@@ -37,9 +47,12 @@ export class ChangeArchiver {
   #turn = false;
   #waiting: ArchivedChanges[] = [];
   #waitingBytes = 0;
+  /** Whether changes were received and could not be written. */
+  #isBehind = false;
   #writing: Promise<void> = Promise.resolve();
 
-  constructor(context: Context, folder: string) {
+  constructor(context: Context, folder: string, tracker: FreshnessTracker) {
+    this.#tracker = tracker;
     this.#context = context;
     this.#folder = folder;
     this.begun = new Promise((resolve) => {
@@ -61,27 +74,25 @@ export class ChangeArchiver {
   /** Runs until the user interrupts. Reports errors and tries again. */
   async run(): Promise<void> {
     const { io } = this.#context;
-    let told = '';
     while (!io.signal.aborted) {
       try {
-        await this.#follow();
+        await this.#archive();
       } catch (error) {
-        const { code, message } = error as NodeJS.ErrnoException;
-        if (!(error instanceof RosterError) && code === undefined) throw error;
-        if (!io.signal.aborted && message !== told) {
-          this.#context.warn(`changes are not archived at the moment: ${message}; trying again`);
-          told = message;
-        }
+        // The mirror retries the store's errors, so these come from the disk.
+        if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+        this.#tracker.fail(this, error);
         await sleep(RETRY_MS, io.signal);
       }
     }
     this.#begin();
   }
 
-  async #follow(): Promise<void> {
+  async #archive(): Promise<void> {
     const { client, io } = this.#context;
-    if (this.#revision === 0) this.#revision = await this.#lastRevision();
+    const checkpoint = await this.#resume();
+    if (checkpoint === undefined) return;
     await this.#openFile();
+    if (!this.#isBehind) this.#tracker.forget(this);
     this.#begin();
     const failed = new AbortController();
     let failure: unknown;
@@ -97,13 +108,17 @@ export class ChangeArchiver {
     };
     const timer = setInterval(() => void write(), WRITE_MS);
     const signal = AbortSignal.any([io.signal, failed.signal]);
-    const options = { prefix: true, start_revision: this.#revision + 1, progress_notify: true, signal };
     try {
-      for await (const item of client.watch('', options)) {
+      for await (const item of tail(client, checkpoint, this.#tailOptions(signal))) {
         if (item.kind === 'compacted') {
           await write();
-          this.#tellLost(item.compactRevision);
+          if (item.reset) await this.#startOver(item.compactRevision);
+          else this.#reportLost(item.compactRevision);
           return;
+        }
+        if (item.revision <= this.#revision) {
+          if (item.kind === 'events') this.#lastEvent = item.events.at(-1);
+          continue;
         }
         this.#add(item);
         if (this.#waitingBytes >= WAITING_BYTES_MAX) await write();
@@ -121,6 +136,52 @@ export class ChangeArchiver {
     if (failure !== undefined) throw failure;
   }
 
+  #tailOptions(signal: AbortSignal): TailOptions {
+    return {
+      signal,
+      tracker: this.#tracker,
+      onError: () => {
+        this.#interruptedMs ??= Date.now();
+      },
+      onConfirmed: () => {
+        this.#interruptedMs = undefined;
+      },
+    };
+  }
+
+  /** Returns the position to continue from, once the store is known to have the archived history. */
+  async #resume(): Promise<Checkpoint | undefined> {
+    const { client, io } = this.#context;
+    if (this.#revision === 0) await this.#readPosition();
+    const options = this.#tailOptions(io.signal);
+    while (!io.signal.aborted) {
+      if (this.#revision === 0) {
+        const read = () => client.range({ key: EVERYTHING.key, count_only: true }, { signal: io.signal });
+        this.#revision = (await readConfirmed(options, read))?.header?.revision ?? 0;
+        continue;
+      }
+      const checkpoint = new Checkpoint(client, EVERYTHING, { revision: this.#revision });
+      if (this.#lastEvent !== undefined) checkpoint.record(this.#revision, [this.#lastEvent]);
+      const current = await readConfirmed(options, () => checkpoint.findReset(io.signal));
+      if (io.signal.aborted) break;
+      if (current !== undefined) await this.#startOver(current);
+      else if (this.#lastEvent !== undefined) return checkpoint;
+      // The store repeats its latest change, which then identifies its history.
+      else return new Checkpoint(client, EVERYTHING, { revision: this.#revision - 1 });
+    }
+    return undefined;
+  }
+
+  /** Two histories in one directory would be mixed by a restore, and an empty new store would rotate out every backup. */
+  async #startOver(revision: number): Promise<void> {
+    const kept = await setAsideBackups(this.#folder, this.#interruptedMs);
+    this.#context.warn(`the store was restored or rebuilt; moved the earlier backups to ${kept}; saving a snapshot`);
+    this.#revision = revision;
+    this.#lastEvent = undefined;
+    this.#lost = revision;
+    this.#incomplete.abort();
+  }
+
   #add(item: Exclude<WatchItem, { kind: 'compacted' }>): void {
     const { revision } = item;
     const events = item.kind === 'events' ? item.events : [];
@@ -128,17 +189,19 @@ export class ChangeArchiver {
     for (const { kv, prev_kv } of events) this.#waitingBytes += RECORD_BYTES + bytesOf(kv) + bytesOf(prev_kv);
   }
 
-  #tellLost(compacted: number): void {
+  #reportLost(compacted: number): void {
     this.#context.warn(
       `changes of the revisions ${this.#revision + 1} to ${compacted} were compacted before they could be archived; saving a snapshot`,
     );
     this.#revision = compacted;
+    this.#lastEvent = undefined;
     this.#lost = compacted;
     this.#incomplete.abort();
   }
 
   async #write(): Promise<void> {
     if (this.#waiting.length === 0) return;
+    this.#isBehind = true;
     if (this.#turn) {
       await this.#file!.close();
       await this.#openFile();
@@ -151,6 +214,9 @@ export class ChangeArchiver {
     await this.#file!.appendFile(Buffer.concat(all.map(archiveRecord)));
     await this.#file!.datasync();
     this.#revision = revision;
+    this.#noteLastEvent(all.findLast(({ events }) => events.length > 0));
+    this.#isBehind = false;
+    this.#tracker.forget(this);
   }
 
   /** Does without them if the store does not answer: the changes are more important. */
@@ -176,16 +242,26 @@ export class ChangeArchiver {
     await this.#file.appendFile(archiveRecord({ time_ms, revision: this.#revision, events: [] }));
   }
 
-  /** The revision at which the last run has ended, or else the current one. */
-  async #lastRevision(): Promise<number> {
-    const last = (await backupFiles(this.#folder, 'changes')).at(-1);
-    if (last !== undefined) {
-      let { revision } = last;
-      for await (const changes of readArchiveFile(last.path)) ({ revision } = changes);
-      return revision;
+  /** Reads where the last run has ended. Its last file has no change if the store was idle. */
+  async #readPosition(): Promise<void> {
+    let position = 0;
+    for (const { path, revision } of (await backupFiles(this.#folder, 'changes')).reverse()) {
+      let end = revision;
+      for await (const changes of readArchiveFile(path)) {
+        end = changes.revision;
+        this.#noteLastEvent(changes);
+      }
+      position ||= end;
+      if (this.#lastEvent !== undefined || end < position) break;
     }
-    const { header } = await this.#context.client.range({ key: '\0', count_only: true }, this.#context.call);
-    return header?.revision ?? 0;
+    // Changes between the two were lost, so the event says nothing about the position.
+    if (this.#lastEvent?.kv.mod_revision !== position) this.#lastEvent = undefined;
+    this.#revision = position;
+  }
+
+  #noteLastEvent(changes: ArchivedChanges | undefined): void {
+    const last = changes?.events.at(-1);
+    if (last?.kv !== undefined) this.#lastEvent = { type: last.type, kv: last.kv };
   }
 }
 

@@ -5,6 +5,7 @@
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
+import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RosterError } from '../../core/errors.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -12,6 +13,7 @@ import { type FolderLock, lockFolder } from '../../server/storage/disk/folder-lo
 import { backupFiles, backupPath } from '../../server/storage/snapshot/backup-folder.ts';
 import { snapshotStatus } from '../../server/storage/snapshot/status.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
+import { LISTEN_FLAG, withMonitor } from '../monitor.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { humanBytes } from '../output/text.ts';
 import { integer } from '../v3/numbers.ts';
@@ -24,6 +26,7 @@ interface BackupFlags {
   keep?: number;
   keepFor?: number;
   archive?: boolean;
+  listen?: string;
 }
 
 const DAY_MS = 24 * 3_600_000;
@@ -42,6 +45,7 @@ export function addBackupCommand(program: Command, context: Context): void {
     .option('--keep <n>', 'number of snapshots to keep (default: all)', integer('keep'))
     .option('--keep-for <duration>', 'delete older snapshots, such as 30d (default: never)', duration('keep-for'))
     .option('--archive', 'also save all changes, for a restore to any time (needs --every)')
+    .option(...LISTEN_FLAG)
     .addHelpText(
       'after',
       `
@@ -74,11 +78,14 @@ async function backup(context: Context, args: readonly string[], flags: BackupFl
   if (flags.archive === true && flags.every === undefined) {
     throw new CommandError('--archive saves changes as they happen: give --every, too', Exit.BAD_ARGUMENTS);
   }
+  if (flags.listen !== undefined && flags.archive !== true) {
+    throw new CommandError('--listen reports on the archive, and requires --archive', Exit.BAD_ARGUMENTS);
+  }
   if (flags.keep !== undefined && flags.keep < 1) throw new CommandError('--keep is at least 1', Exit.BAD_ARGUMENTS);
   const folder = args[0]!;
   const lock = await openFolder(folder);
   try {
-    await fill(context, folder, flags);
+    await withMonitor(context, 'archiver', flags.listen, (tracker) => fill(context, folder, flags, tracker));
   } finally {
     lock.release();
   }
@@ -100,13 +107,13 @@ async function openFolder(folder: string): Promise<FolderLock> {
   }
 }
 
-async function fill(context: Context, folder: string, flags: BackupFlags): Promise<void> {
+async function fill(context: Context, folder: string, flags: BackupFlags, tracker: FreshnessTracker): Promise<void> {
   if (flags.every === undefined) {
     await takeSnapshot(context, folder);
     await prune(context, folder, flags);
     return;
   }
-  const archiver = flags.archive === true ? new ChangeArchiver(context, folder) : undefined;
+  const archiver = flags.archive === true ? new ChangeArchiver(context, folder, tracker) : undefined;
   const archived = archiver?.run();
   // The archive begins before the first snapshot, so that nothing is missing in between.
   await archiver?.begun;

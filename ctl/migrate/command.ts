@@ -3,10 +3,12 @@
  * source.
  */
 import type { Command } from 'commander';
+import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
+import { LISTEN_FLAG, withMonitor } from '../monitor.ts';
 import { unsupported } from '../output/print.ts';
 import { integer } from '../v3/numbers.ts';
 import { copyAll } from './copy.ts';
@@ -24,6 +26,7 @@ interface MigrateFlags {
   destPrefix?: string;
   follow?: boolean;
   overwrite?: boolean;
+  listen?: string;
   maxTxnOps: number;
 }
 
@@ -37,6 +40,7 @@ export function addMigrateCommand(program: Command, context: Context): void {
     .option('--prefix <prefix>', 'copy only keys with this prefix, and no users')
     .option('--dest-prefix <prefix>', 'prefix of the copied keys at the target (default: the same)')
     .option('--follow', 'continue to replicate changes until interrupted')
+    .option(...LISTEN_FLAG)
     .option('--overwrite', 'allow a target that has keys; they are changed or deleted to match the source')
     .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
     .addHelpText('after', HELP)
@@ -75,6 +79,10 @@ async function migrate(context: Context, args: readonly string[], flags: Migrate
   if (args.length > 0) throw new CommandError('migrate takes no argument: give --from and --to', Exit.BAD_ARGUMENTS);
   if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
   if (flags.maxTxnOps < 2) throw new CommandError('--max-txn-ops is at least 2', Exit.BAD_ARGUMENTS);
+  await withMonitor(context, 'migration', flags.listen, (tracker) => copy(context, flags, tracker));
+}
+
+async function copy(context: Context, flags: MigrateFlags & SideFlags, tracker: FreshnessTracker): Promise<void> {
   const { prefix = '', destPrefix = prefix } = flags;
   context.because(`copied from ${String(flags.from)}`);
   const from = await sideOf(context, flags, 'from', prefix);
@@ -90,8 +98,10 @@ async function migrate(context: Context, args: readonly string[], flags: Migrate
       mark: await Mark.read(to),
       leases: new LeaseMirror(from, to),
       opsMax: flags.maxTxnOps,
+      overwrite: flags.overwrite === true,
+      tracker,
     };
-    const start = await begin(migration, flags.overwrite === true);
+    const start = await begin(migration);
     const leases = migration.leases.follow(AbortSignal.any([ended.signal, context.io.signal]));
     await Promise.race([run(migration, start, flags.follow === true), leases.then(() => new Promise<never>(() => {}))]);
   } catch (error) {
@@ -108,8 +118,8 @@ async function migrate(context: Context, args: readonly string[], flags: Migrate
  * Returns the revision up to which the target has everything, or 0 when all keys must be compared. Rejects a target
  * that is in use.
  */
-async function begin(migration: Migration, overwrite: boolean): Promise<number> {
-  const { context, from, to, mark, leases, source } = migration;
+async function begin(migration: Migration): Promise<number> {
+  const { context, from, to, mark, leases, source, overwrite } = migration;
   const [here, there] = [await lookAt(from), await lookAt(to)];
   context.print(
     `From ${from.name}: ${count(here.keys, 'key')} at revision ${here.revision}. To ${to.name}: ${count(there.keys, 'key')}.`,

@@ -4,11 +4,14 @@
  * intermediate states are skipped, but never mixed.
  */
 import type { Event, RequestOp, WatchItem } from '../../client/index.ts';
+import { tail } from '../../client/mirror/mirror.ts';
+import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { RosterError } from '../../core/errors.ts';
-import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { DeleteRangeRequest, EventType, PutRequest } from '../../core/wire/messages.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
+import { CommandError } from '../context.ts';
 import { Batches, OP_BYTES, type Sized } from '../state/batches.ts';
 import { count, type Migration } from './migration.ts';
 import { reasonsOf } from './origins.ts';
@@ -45,7 +48,7 @@ export interface Followed {
   /** The target has everything up to this revision. */
   revision: number;
   changes: number;
-  /** The source has compacted revisions that were not replicated yet. */
+  /** Changes were lost: the source has compacted them, or it was restored or rebuilt. */
   compacted: boolean;
 }
 
@@ -59,7 +62,7 @@ export async function follow(
   const { from, context } = migration;
   const result: Followed = { revision: after, changes: 0, compacted: false };
   if (goal !== undefined && after >= goal) return result;
-  const inbox = new Inbox(migration, after + 1, signal);
+  const inbox = new Inbox(migration, after, goal === undefined, signal);
   let quietSince = performance.now();
   let said = { at: performance.now(), revision: after };
   try {
@@ -73,7 +76,10 @@ export async function follow(
       }
       const last = items.at(-1);
       if (last === undefined) break;
-      if (last.kind === 'compacted') return { ...result, compacted: true };
+      if (last.kind === 'compacted') {
+        if (last.reset) confirmReset(migration);
+        return { ...result, compacted: true };
+      }
       const now = performance.now();
       if (steps.length > 0) quietSince = now;
       else if (last.kind === 'progress' && now - quietSince >= QUIET_MS)
@@ -90,23 +96,35 @@ export async function follow(
   return result;
 }
 
+/** Copying an empty, rebuilt source would delete the only copy of the keys. */
+function confirmReset({ context, from, to, overwrite }: Migration): void {
+  if (!overwrite) {
+    const failure = new CommandError(`${from.name} was restored or rebuilt; ${to.name} keeps the earlier keys`);
+    failure.hint = 'run the command again with --overwrite to make the target match the source';
+    throw failure;
+  }
+  context.warn(`${from.name} was restored or rebuilt`);
+}
+
 /** Receives the items of the watch while the target is being written to. */
 class Inbox {
   readonly #items: WatchItem[] = [];
-  readonly #watch: AsyncIterableIterator<WatchItem>;
+  readonly #stop = new AbortController();
   readonly #timer: NodeJS.Timeout;
   readonly #pump: Promise<void>;
   #ended = false;
   #failure: { error: unknown } | undefined;
   #bytes = 0;
-  #closed = false;
   #wake = () => {};
   #goOn = () => {};
 
-  constructor({ from }: Migration, revision: number, signal: AbortSignal) {
-    this.#watch = from.client.watch(fromByteString(from.prefix), { prefix: true, start_revision: revision, signal });
+  /** `isEndless`: also wait out a source that rejects the requests. */
+  constructor({ from, tracker }: Migration, after: number, isEndless: boolean, signal: AbortSignal) {
+    // Starts one revision early: a change at `after` identifies the source's history.
+    const checkpoint = new Checkpoint(from.client, from.range, { revision: after - 1 });
+    const options = { signal: AbortSignal.any([signal, this.#stop.signal]), tracker, isFatal: () => !isEndless };
     this.#timer = setInterval(() => from.client.requestProgress(), PROGRESS_MS);
-    this.#pump = this.#run();
+    this.#pump = this.#run(tail(from.client, checkpoint, options), after);
   }
 
   get size(): number {
@@ -127,21 +145,21 @@ class Inbox {
   }
 
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#stop.abort();
     clearInterval(this.#timer);
-    await this.#watch.return?.();
     this.#goOn();
     await this.#pump;
   }
 
-  async #run(): Promise<void> {
+  async #run(items: AsyncIterable<WatchItem>, after: number): Promise<void> {
     try {
-      for await (const item of this.#watch) {
+      for await (const item of items) {
+        if (item.kind === 'events' && item.revision <= after) continue;
         this.#items.push(item);
         if (item.kind === 'events') this.#bytes += item.events.reduce((sum, { kv }) => sum + kv!.value.length, 0);
         this.#wake();
         const isFull = this.#items.length >= WAITING_ITEMS_MAX || this.#bytes >= WAITING_BYTES_MAX;
-        if (!isFull || this.#closed) continue;
+        if (!isFull || this.#stop.signal.aborted) continue;
         await new Promise<void>((resolve) => {
           this.#goOn = resolve;
         });

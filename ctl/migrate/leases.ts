@@ -67,12 +67,12 @@ export class LeaseMirror {
     this.#held.delete(id);
   }
 
-  /** Renews and revokes leases until `signal` fires. Rejects when a store was unreachable for too long. */
+  /** Renews and revokes leases until `signal` fires. Rejects when a store has failed for too long. */
   async follow(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const now = performance.now();
       const due = [...this.#held].filter(([, { dueAt }]) => dueAt <= now);
-      await inParallel(due, ([id, held]) => patiently(signal, () => this.#look(id, held)));
+      await inParallel(due, ([id, held]) => patiently(signal, () => this.#look(id, held), isStoreError));
       await sleep(ROUND_MS, signal);
     }
   }
@@ -123,6 +123,9 @@ export class LeaseMirror {
     }
   }
 }
+
+/** Includes rejected credentials, because a password may be changing. */
+const isStoreError = (error: unknown): boolean => error instanceof RosterError;
 
 const dueAfter = (seconds: number): number =>
   performance.now() + Math.min((seconds * 1_000) / LOOKS_PER_TTL, LOOK_MS_MAX);

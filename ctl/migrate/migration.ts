@@ -1,4 +1,5 @@
 /** Shared state of the steps of a migration, and their progress output. */
+import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import type { Context } from '../context.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import type { LeaseMirror } from './leases.ts';
@@ -15,6 +16,9 @@ export interface Migration {
   leases: LeaseMirror;
   /** Limit on the operations in a transaction. */
   opsMax: number;
+  /** Whether keys of the target may be changed and deleted to match a source with another history. */
+  overwrite: boolean;
+  tracker: FreshnessTracker;
 }
 
 const LINE_MS = 10_000;

@@ -7,7 +7,7 @@ import { Backoff, sleep } from '../../lib/host/wait.ts';
 const PATIENCE_MS = 60_000;
 
 /** `call` may run several times. */
-export async function patiently<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+export async function patiently<T>(signal: AbortSignal, call: () => Promise<T>, isPassing = isUnreachable): Promise<T> {
   const backoff = new Backoff();
   let failingSince: number | undefined;
   for (;;) {
@@ -26,7 +26,7 @@ export async function patiently<T>(signal: AbortSignal, call: () => Promise<T>):
   }
 }
 
-function isPassing(error: unknown): boolean {
+function isUnreachable(error: unknown): boolean {
   if (!(error instanceof RosterError)) return false;
   return error.status === GrpcStatus.UNAVAILABLE || error.status === GrpcStatus.DEADLINE_EXCEEDED;
 }

@@ -30,6 +30,20 @@ groups:
         annotations:
           summary: The registrator on {{ $labels.instance }} cannot write to the store
           description: Its services expire soon. Its log has the reason.
+      - alert: RosterReaderStale
+        expr: roster_reader_stale == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The {{ $labels.reader }} reader on {{ $labels.instance }} cannot confirm that its data is current
+          description: It keeps its last state and misses changes. Its /health endpoint and its log give the cause.
+      - alert: RosterKeysRetained
+        expr: roster_confd_retained_keys > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The files on {{ $labels.instance }} show {{ $value }} keys that the store has lost"
+          description: The store was restored or rebuilt. Write the keys again, or restart the renderer to drop them.
       - alert: RosterServiceFailing
         expr: roster_registrator_services{state="failing"} > 0
         for: 5m

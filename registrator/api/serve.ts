@@ -1,5 +1,6 @@
 /** Serves the agent's API, on TCP ports and unix sockets. */
 import { Hono } from 'hono';
+import type { Readers } from '../../client/mirror/report.ts';
 import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent.ts';
@@ -27,6 +28,7 @@ export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   readonly waits: Waits;
   /** Checks permissions before any route runs. */
   readonly guard: Hono;
+  readonly readers?: () => Readers;
   readonly hasLeader: () => Promise<boolean>;
 }
 
@@ -36,7 +38,7 @@ export function serveApi(
   sources: ApiSources,
   address: ListenAddress,
   more: Hono,
-  { waits, guard, hasLeader, ...options }: ApiOptions,
+  { waits, guard, hasLeader, readers, ...options }: ApiOptions,
 ): Promise<Listener> {
   const app = new Hono();
   app.onError((error, context) => {
@@ -47,7 +49,7 @@ export function serveApi(
   app.route('/', guard);
   app.route('/', serviceRoutes(agent, sources.registrations));
   app.route('/', consulRoutes(agent, sources, { waits, hasLeader }));
-  app.route('/', endpoints(agent));
+  app.route('/', endpoints(agent, { readers }));
   app.route('/', more);
   app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));
   app.get('/', (context) => context.text(HELP));

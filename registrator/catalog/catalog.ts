@@ -1,19 +1,21 @@
 /**
- * A copy of all registered services of all hosts: listed once, and then kept current by a watch. While the store is
- * unavailable, the copy stays as it was.
+ * The instances of all nodes, mirrored from the store. While the store is unavailable, the catalog is stale and stays as
+ * it was.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { EtcdClient } from '../../client/api.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import type { Instance } from '../../model/services/instance.ts';
+import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
+import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
+import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
-import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
 import { readInstance } from '../../model/services/layout.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { onAbort, sleep } from '../../lib/host/wait.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { addressHex } from '../dns/address-hex.ts';
 
@@ -26,7 +28,7 @@ export interface Listed extends Instance {
 /** Called after a change of one service. `before` or `after` is undefined if the service came or left. */
 export type CatalogListener = (before: Listed | undefined, after: Listed | undefined, revision: number) => void;
 
-export type CatalogStore = Pick<EtcdClient, 'getPrefix' | 'watch'> & Partial<Pick<KeyCalls, 'requestProgress'>>;
+export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgress'>>;
 
 /** Longest wait in {@link Catalog.listed} before it looks again, in milliseconds. */
 const LISTED_CHECK_MS = 60_000;
@@ -36,6 +38,7 @@ export class Catalog {
   /** The prefix of the keys. */
   readonly root: string;
   readonly #log: Logger;
+  readonly #tracker: FreshnessTracker;
   readonly #stop = new AbortController();
   readonly #byKey = new Map<string, Listed>();
   /** By the name as a {@link dnsLabel}. */
@@ -54,6 +57,12 @@ export class Catalog {
     this.#client = client;
     this.root = root;
     this.#log = log;
+    this.#tracker = trackFreshness('catalog', log);
+  }
+
+  /** Undefined before {@link start}. */
+  get freshness(): Freshness | undefined {
+    return this.#running && this.#tracker.freshness;
   }
 
   /** The revision of the store that the copy shows; 0 before the first list. */
@@ -104,6 +113,7 @@ export class Catalog {
 
   async close(): Promise<void> {
     this.#stop.abort();
+    this.#tracker.close();
     for (const end of this.#waiting) end();
     await this.#running;
   }
@@ -123,31 +133,14 @@ export class Catalog {
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#stop;
-    const backoff = new Backoff();
-    let trouble = '';
-    while (!signal.aborted) {
-      try {
-        const { kvs, revision } = await this.#client.getPrefix(this.root, { signal });
-        this.#replace(kvs, revision);
-        backoff.reset();
-        trouble = '';
-        const watch = this.#client.watch(this.root, { prefix: true, start_revision: revision + 1, signal });
-        for await (const item of watch) {
-          if (item.kind === 'progress' && item.revision > this.#revision) this.#advance(item.revision);
-          if (item.kind !== 'events') continue;
-          for (const { type, kv } of item.events) this.#apply(kv, type === EventType.values.DELETE, item.revision);
-          this.#advance(item.revision);
-        }
-        // The store has compacted the revisions that the watch needs: list again.
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!(error instanceof RosterError)) throw error;
-        const reason = messageOf(error);
-        if (reason !== trouble) this.#log.warn({ reason }, 'cannot read the registered services; retrying');
-        trouble = reason;
-      }
-      await sleep(backoff.next(), signal);
+    const options = { signal: this.#stop.signal, tracker: this.#tracker };
+    for await (const update of mirror(this.#client, prefixRange(this.root), options)) {
+      const { revision } = update;
+      if (update.kind === 'list') this.#replace(update.kvs, revision);
+      else if (update.kind === 'events') {
+        for (const { type, kv } of update.events) this.#apply(kv, type === EventType.values.DELETE, revision);
+        this.#advance(revision);
+      } else if (revision > this.#revision) this.#advance(revision);
     }
   }
 

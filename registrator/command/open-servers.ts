@@ -2,6 +2,7 @@
 import { Hono } from 'hono';
 import type { Client } from '../../client/client.ts';
 import type { Credentials } from '../../client/login.ts';
+import type { Readers } from '../../client/mirror/report.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { ListenAddress, TcpAddress } from '../../lib/http/address.ts';
 import { type AgentOptions, ownAddress, type RunningAgent } from '../agent.ts';
@@ -21,6 +22,7 @@ import { serveDns } from '../dns/server.ts';
 import { Zone } from '../dns/zone.ts';
 import { endpoints } from '../operate/http.ts';
 import { serveApp } from '../operate/serve.ts';
+import type { OverrideWatch } from '../operate/overrides.ts';
 import { serveXds } from '../xds/server.ts';
 import { Usage } from '../xds/usage.ts';
 import { UsageError } from './context.ts';
@@ -48,6 +50,7 @@ export interface ServerParts {
   store: Client | undefined;
   /** Connects to the store as somebody else. */
   connect: (credentials: Credentials) => Client;
+  overrides?: OverrideWatch | undefined;
   log: Logger;
 }
 
@@ -87,6 +90,11 @@ export async function openServers(
       throw new UsageError(`${flag}: ${messageOf(error)}; choose another address or port`);
     }
   };
+  const readers = (): Readers => ({
+    overrides: parts.overrides?.freshness,
+    catalog: catalog?.freshness,
+    ...kv?.readers(),
+  });
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
   const xds = xdsListen === undefined ? undefined : new Usage();
   const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
@@ -94,7 +102,10 @@ export async function openServers(
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   if (listen !== undefined || sources !== undefined) callers.start();
   if (listen !== undefined) {
-    const app = new Hono().route('/', guard).route('/', endpoints(agent, { queries, xds })).route('/', targets);
+    const app = new Hono()
+      .route('/', guard)
+      .route('/', endpoints(agent, { queries, xds, readers }))
+      .route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
   if (sources !== undefined) {
@@ -104,7 +115,7 @@ export async function openServers(
       found.route('/', externalRoutes({ client: store, catalog, layouts, callers }));
     }
     if (kv !== undefined) found.route('/', kv.routes);
-    const settings = { allowedHosts, tls, log, waits, guard, hasLeader: leaderCheck(agent, store, layouts) };
+    const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader: leaderCheck(agent, store, layouts) };
     for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
   }
   const copied = async (flag: string): Promise<Catalog> => {

@@ -13,7 +13,7 @@ import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent.ts';
 import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../metadata/naming.ts';
-import { followOverrides, readOverrides } from '../operate/overrides.ts';
+import { readOverrides, watchOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
 import { entriesOf, faultReporter } from '../write/entries.ts';
 import { refusalText } from '../write/refusal.ts';
@@ -228,12 +228,13 @@ async function follow(
   const { registry } = store;
   const records = store.client !== undefined;
   const agent = await startAgent({ ...options, sources, overridden }, { registry, records, log });
-  const parts = { agent, api, store: store.client, connect: store.connect, log };
+  const overrides = client && watchOverrides(client, agent, log);
+  const parts = { agent, api, store: store.client, connect: store.connect, overrides, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
+    await overrides?.close();
     await agent.close({ kind: 'keep' });
     throw error;
   });
-  const stopOverrides = client === undefined ? async () => {} : followOverrides(client, agent, log);
   const { docker, files } = options;
   log.info({ layouts: options.layouts?.map(({ root }) => root), docker, files }, 'registrator started');
   void agent.ready.then(context.onReady);
@@ -249,7 +250,7 @@ async function follow(
   // Address rules that apply to no container at all are probably misspelled.
   const misplaced = log.unplaced > 0 && !found.some(({ origin }) => origin.startsWith('docker:'));
   log.info({ signal: ended, policy }, 'stopping');
-  await stopOverrides();
+  await overrides?.close();
   await agent.close(policy, stop.second);
   await closeServers();
   signals.off('SIGHUP', onHangup);

@@ -16,6 +16,7 @@ export class Indexes {
   /** When a service last lost all its instances. Services that are not there have this index. */
   #lastGone = 0;
   #latest = 0;
+  #latestRevision = 0;
   readonly #waiting = new Map<Topic, Set<() => void>>();
 
   constructor(catalog: Catalog) {
@@ -51,7 +52,8 @@ export class Indexes {
     if (!isDeepStrictEqual(registration(before), registration(after))) topics.push('registrations');
     // A store that was restored from a backup counts from a lower revision, but its changes must wake readers, too.
     const last = Math.max(this.#latest, this.#catalog.firstRevision);
-    this.#latest = revision >= last ? revision : last + 1;
+    if (revision !== this.#latestRevision) this.#latest = Math.max(revision, last + 1);
+    this.#latestRevision = revision;
     for (const topic of topics) this.#changed.set(topic, this.#latest);
     if (after === undefined && this.#isMissing(`service/${name}`)) {
       this.#lastGone = this.#latest;

@@ -3,27 +3,44 @@
  * default, so the default address is loopback.
  */
 import { Hono } from 'hono';
+import {
+  describeStale,
+  formatFreshnessMetrics,
+  isVerbose,
+  type Readers,
+  reportHealth,
+} from '../../client/mirror/report.ts';
 import type { RunningAgent } from '../agent.ts';
 import { agentMetrics, type ServerCounts } from './metrics.ts';
 
 /** Limit on the reason in a heartbeat, in characters. */
 const REASON_CHARS_MAX = 1_000;
 
-export function endpoints(agent: RunningAgent, counts?: ServerCounts): Hono {
+export interface Observed extends ServerCounts {
+  readonly readers?: (() => Readers) | undefined;
+}
+
+export function endpoints(agent: RunningAgent, { readers = () => ({}), ...counts }: Observed = {}): Hono {
   let ready = false;
   void agent.ready.then(() => {
     ready = true;
   });
   const app = new Hono();
   const metrics = agentMetrics(agent, counts);
-  app.get('/health', (context) => context.text('ok\n'));
+  app.get('/health', (context) => {
+    const { url } = context.req;
+    if (isVerbose(url)) return context.json(reportHealth(url, readers()));
+    const warning = describeStale(readers());
+    return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);
+  });
   app.get('/ready', (context) => {
     const { trouble } = agent.writes;
     if (ready && trouble === '') return context.text('ready\n');
     return context.text(`${trouble === '' ? 'not all services are registered yet' : trouble}\n`, 503);
   });
   app.get('/metrics', async (context) => {
-    return context.body(await metrics.metrics(), 200, { 'content-type': metrics.contentType });
+    const text = `${await metrics.metrics()}\n${formatFreshnessMetrics(readers())}`;
+    return context.body(text, 200, { 'content-type': metrics.contentType });
   });
   app.get('/services', (context) => {
     return context.json([...agent.services().values()].map(({ checks: _checks, ...service }) => service));

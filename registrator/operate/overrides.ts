@@ -2,19 +2,21 @@
  * Overrides: keys below `/_roster/overrides/` with which an operator drains a service, takes it out of use or changes its
  * weight, wherever its agent runs. Each agent follows them and applies those of its own services.
  */
-import { follow } from '../../client/follow.ts';
+import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
+import type { Freshness } from '../../client/mirror/freshness.ts';
+import { mirror } from '../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../client/mirror/report.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { sleep } from '../../lib/host/wait.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { type Override, OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
 import type { RunningAgent } from '../agent.ts';
 
-/** Delay before the overrides are read again after the store has refused it, in milliseconds. */
-const REFUSED_MS = 60_000;
+/** Delay before the overrides are read again after the store has denied the permission. */
+const DENIED_RETRY_MS = 60_000;
 
 /** The overrides by `<name>/<id>`, as the store has them. */
 class Overrides {
@@ -51,43 +53,53 @@ export async function readOverrides(client: KeyCalls, log: Logger): Promise<Read
   return overrides.all;
 }
 
-/** Follows the overrides until the returned function is called. */
-export function followOverrides(
-  client: KeyCalls,
-  agent: Pick<RunningAgent, 'override'>,
-  log: Logger,
-): () => Promise<void> {
-  const stop = new AbortController();
-  const following = followUntil(stop.signal, client, agent, log);
-  return async () => {
-    stop.abort();
-    await following;
-  };
+export interface OverrideWatch {
+  /** Undefined if the agent has no permission to read the overrides. */
+  readonly freshness: Freshness | undefined;
+  close(): Promise<void>;
 }
 
-async function followUntil(
-  signal: AbortSignal,
-  client: KeyCalls,
-  agent: Pick<RunningAgent, 'override'>,
-  log: Logger,
-): Promise<void> {
+/** Applies the overrides to the agent as they change. */
+export function watchOverrides(client: KeyCalls, agent: Pick<RunningAgent, 'override'>, log: Logger): OverrideWatch {
+  const stop = new AbortController();
   const overrides = new Overrides(log);
-  let trouble = '';
-  while (!signal.aborted) {
-    try {
-      for await (const step of follow(client, OVERRIDES_PREFIX, signal, { prefix: true })) {
-        trouble = '';
-        if (step.kind === 'list') overrides.replace(step.kvs);
-        else for (const { type, kv } of step.events) overrides.apply(kv, type === EventType.values.DELETE);
-        agent.override(overrides.all);
-      }
-    } catch (error) {
-      if (!(error instanceof RosterError)) throw error;
-      // Without overrides, the user of an agent needs no permission to read them.
-      if (error.message !== trouble) log.info({ reason: error.message }, 'cannot read the overrides of operators');
-      trouble = error.message;
+  const tracker = trackFreshness('overrides', log);
+  let isDenied = false;
+  const updates = mirror(client, prefixRange(OVERRIDES_PREFIX), {
+    signal: stop.signal,
+    tracker,
+    onConfirmed: () => {
+      isDenied = false;
+    },
+    // The agent waits for the overrides before it registers anything. It reports a rejection when it tries to write.
+    onError: (error) => {
+      if (error.kind === 'refused') agent.override(overrides.all);
+    },
+    // An agent's user does not need this permission unless operators use overrides.
+    onDenied: (error) => {
+      if (!isDenied) log.info({ reason: error.message }, 'cannot read the overrides of operators');
+      isDenied = true;
       agent.override(overrides.all);
-      await sleep(REFUSED_MS, signal);
+      return DENIED_RETRY_MS;
+    },
+  });
+  const apply = async (): Promise<void> => {
+    for await (const update of updates) {
+      if (update.kind === 'progress') continue;
+      if (update.kind === 'list') overrides.replace(update.kvs);
+      else for (const { type, kv } of update.events) overrides.apply(kv, type === EventType.values.DELETE);
+      agent.override(overrides.all);
     }
-  }
+  };
+  const running = apply();
+  return {
+    get freshness() {
+      return isDenied ? undefined : tracker.freshness;
+    },
+    async close() {
+      stop.abort();
+      tracker.close();
+      await running;
+    },
+  };
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { WATCH_QUEUE_BYTES_MAX, WATCH_QUEUE_ITEMS_MAX, Watch, type WatchHost } from '../../client/watch.ts';
+import { WATCH_QUEUE_BYTES_MAX, WATCH_QUEUE_ITEMS_MAX, Watch, type WatchHost } from '../../client/watch/watch.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type Event, KeyValue, WatchResponse } from '../../core/wire/messages.ts';
 

@@ -1,7 +1,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/client.ts';
+import { PAGE_PAIRS } from '../../client/pages.ts';
 import type { Change } from '../../confd/keys/key-tree.ts';
-import { LIST_PAGE_KEYS, Mirror } from '../../confd/keys/mirror.ts';
+import { Mirror } from '../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
@@ -88,7 +89,7 @@ describe('the mirror, on a real store', () => {
   });
 
   it('lists in pages, and uses smaller ones if the store rejects their size', async () => {
-    const total = LIST_PAGE_KEYS + 1;
+    const total = PAGE_PAIRS + 1;
     for (let at = 0; at < total; at += 100) {
       await Promise.all(Array.from({ length: Math.min(100, total - at) }, (_, i) => client.put(`/p/${at + i}`, 'x')));
     }

@@ -200,7 +200,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     expect(afterStop).toMatchObject({ code: 1, printed: expect.stringContaining('no renderer answers') });
   });
 
-  it('says that the store does not answer, and when it is back', async () => {
+  it('reports that it is stale while the store is unreachable', async () => {
     const store = await startRoster();
     const stop = new AbortController();
     const socket = join(folder, 'status.sock');
@@ -222,18 +222,22 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
       await expect.poll(() => ask('/ready'), soon).toMatchObject({ status: 200 });
       expect(await ask('/health')).toEqual({ status: 200, answer: { health: 'true' } });
       await store.kill();
-      const silent = 'the store does not answer: files may be out of date';
-      await expect.poll(() => about(silent), soon).toEqual([{ message: silent, reason: expect.any(String) }]);
+      const silent = 'renderer is stale: the store is unreachable';
+      await expect
+        .poll(() => about(silent), soon)
+        .toMatchObject([{ cause: 'unreachable', reason: expect.any(String) }]);
       const status = await confd(['status', '--listen', socket]);
       expect(status).toEqual({
         code: 1,
-        printed: expect.stringMatching(/ in sync .*\nthe store does not answer: .* \(.+\)\n$/),
+        printed: expect.stringMatching(
+          / stale .*\nrenderer is stale: the store is unreachable \(.+\); last confirmed \S+Z\n$/,
+        ),
       });
       expect(await ask('/ready')).toMatchObject({ status: 200 });
       expect(await ask('/health')).toMatchObject({ status: 200, answer: { warning: expect.stringContaining(silent) } });
-      expect(about('the store answers again')).toEqual([]);
+      expect(about('renderer is current again')).toEqual([]);
       await store.start();
-      await expect.poll(() => about('the store answers again'), soon).toHaveLength(1);
+      await expect.poll(() => about('renderer is current again'), soon).toHaveLength(1);
       expect(about(silent)).toHaveLength(1);
       expect((await confd(['status', '--listen', socket])).code).toBe(0);
     } finally {

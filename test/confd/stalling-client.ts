@@ -1,4 +1,5 @@
 import type { EtcdClient, WatchItem } from '../../client/api.ts';
+import { GrpcStatus, otherError } from '../../core/errors.ts';
 
 /**
  * Simulates network problems between a real store and the mirror: watches can be held back, and range calls can fail.
@@ -47,7 +48,7 @@ export function stalling(client: EtcdClient): StallingClient {
       ranges++;
       if (failures === 0) return client.range(request, options);
       failures--;
-      return Promise.reject(new Error('the network is gone'));
+      return Promise.reject(otherError(GrpcStatus.UNAVAILABLE, 'the network is gone'));
     },
     watch(key, options) {
       const start = typeof key === 'string' ? key : Buffer.from(key).toString();

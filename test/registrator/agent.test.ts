@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
-import { followOverrides } from '../../registrator/operate/overrides.ts';
+import { watchOverrides } from '../../registrator/operate/overrides.ts';
 import type { Service } from '../../registrator/service.ts';
 import type { Sink, Source } from '../../registrator/source.ts';
 import { parseLayout } from '../../registrator/write/layouts.ts';
@@ -202,7 +202,7 @@ describe('the agent', () => {
   it('follows the overrides that an operator writes to the store', async () => {
     const agent = await start([service('web', 1)]);
     const log = recordingLog();
-    const close = followOverrides(client, agent, log);
+    const { close } = watchOverrides(client, agent, log);
     const key = `${OVERRIDES_PREFIX}web/h1:web:80`;
     const document = async () => JSON.parse((await contents(client, prefix)).pairs[`${prefix}/j/web/h1:web:80`]!);
     const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;

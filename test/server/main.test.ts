@@ -113,7 +113,7 @@ describe('long-running commands', () => {
 
   // Without a store, these commands have the most pending work when they are stopped.
   it.each([
-    ['confd', () => ['--watch', '--confdir', folder, '--node', dead], 'cannot list the keys'],
+    ['confd', () => ['--watch', '--confdir', folder, '--node', dead], 'renderer is stale'],
     ['confd', () => ['--interval', '600', '--confdir', folder, '--node', dead], 'cannot list the keys'],
     ['registrator', () => ['--no-docker', '--files', join(folder, 'services'), '--endpoints', dead], 'started'],
     ['gateway', () => ['start', '--listen-addr', '127.0.0.1:0', '--endpoints', dead], 'accepting connections'],

@@ -3,6 +3,8 @@
  * differences. Its revision is a counter of published changes.
  */
 
+import type { Freshness } from '../../../client/mirror/freshness.ts';
+import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../../client/mirror/mirror.ts';
 import { type Logger, messageOf } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { Activity } from '../activity.ts';
@@ -11,13 +13,10 @@ import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
 import { inScope } from '../scope.ts';
 import type { Backend, Reading } from './backend.ts';
 
-/** Delay before a failed read is retried; doubles from the minimum to the maximum. */
-const RETRY_MIN_MS = 100;
-const RETRY_MAX_MS = 5_000;
-
 export class ListedKeys implements KeySource {
   readonly tree = new KeyTree();
   readonly watching: boolean;
+  readonly retainedKeys = 0;
   readonly #backend: Backend;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
@@ -29,6 +28,7 @@ export class ListedKeys implements KeySource {
   #revision = 0;
   /** The error of the last read, if it failed. */
   #failure: string | undefined;
+  #confirmedAt: Date | undefined;
   #due = false;
   #following: Promise<void> | undefined;
   #reading: Promise<unknown> = Promise.resolve();
@@ -37,6 +37,12 @@ export class ListedKeys implements KeySource {
     this.#backend = backend;
     this.#log = log;
     this.watching = options.watch;
+  }
+
+  get freshness(): Freshness | undefined {
+    const confirmedAt = this.#confirmedAt;
+    if (this.#failure !== undefined) return { state: 'stale', cause: 'failed', reason: this.#failure, confirmedAt };
+    return confirmedAt && { state: 'current', confirmedAt };
   }
 
   get trouble(): string | undefined {
@@ -68,6 +74,7 @@ export class ListedKeys implements KeySource {
     try {
       this.#apply(await reading, scopes);
       this.#failure = undefined;
+      this.#confirmedAt = new Date();
     } catch (error) {
       this.#failure = messageOf(error);
       throw error;

@@ -2,6 +2,7 @@
  * Merges several key sources. If several have the same key, the last one wins. Each source keeps its own tree, so that
  * a hidden value reappears when the key that hid it is deleted.
  */
+import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, KeyTree } from '../key-tree.ts';
 
@@ -16,6 +17,15 @@ export class MergedKeys implements KeySource {
     this.#sources = sources;
     this.watching = sources[0]!.watching;
     for (const source of sources) source.onChange((changes) => this.#merge(changes));
+  }
+
+  get freshness(): Freshness | undefined {
+    const all = this.#sources.flatMap(({ freshness }) => freshness ?? []);
+    return all.find(({ state }) => state === 'stale') ?? all[0];
+  }
+
+  get retainedKeys(): number {
+    return this.#sources.reduce((sum, { retainedKeys }) => sum + retainedKeys, 0);
   }
 
   get trouble(): string | undefined {

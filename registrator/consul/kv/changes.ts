@@ -2,16 +2,17 @@
  * What has lately changed below a prefix of the store. All blocking queries share one watch, which begins with the first
  * of them. It keeps no values: a query reads them when something has changed.
  */
-import type { WatchItem } from '../../../client/api.ts';
 import { keyBytes, prefixRange } from '../../../client/key.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
-import { RosterError } from '../../../core/errors.ts';
+import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { mirror } from '../../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../../client/mirror/report.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
-import { Backoff, onAbort, sleep } from '../../../lib/host/wait.ts';
+import type { Logger } from '../../../lib/host/log.ts';
+import { onAbort, sleep } from '../../../lib/host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
 import type { Span } from './requests.ts';
-import { Watchdog } from './watchdog.ts';
+import { CONFIRM_INTERVAL_MS, Watchdog } from './watchdog.ts';
 
 /** Limit on the changes that are remembered. */
 export const CHANGES_MAX = 10_000;
@@ -36,29 +37,31 @@ export class Changes {
   readonly #stop = new AbortController();
   readonly #watchdog: Watchdog;
   #running: Promise<void> | undefined;
-  #watch: AsyncIterableIterator<WatchItem> | undefined;
-  /** All changes up to this revision have been delivered. */
-  #revision = 0;
+  readonly #tracker: FreshnessTracker;
   /** All changes after this revision are known; undefined before the watch. */
   #since: number | undefined;
   #changes: { key: string; revision: number }[] = [];
   readonly #waiting = new Set<Waiting>();
 
-  constructor(client: KeyCalls, root: string, log: Logger) {
+  /** `reader` is the name in logs and metrics. */
+  constructor(client: KeyCalls, root: string, reader: string, log: Logger) {
     this.#client = client;
     this.#root = root;
     this.#log = log;
-    const watch = {
-      revision: () => this.#revision,
-      hasWaiters: () => this.#waiting.size > 0,
-      restart: () => void this.#watch?.return?.(),
-      failWaiters: () => this.#failWaiters(),
-    };
-    this.#watchdog = new Watchdog(client, root, watch, this.#stop.signal);
+    this.#tracker = trackFreshness(reader, log);
+    this.#watchdog = new Watchdog({ hasWaiters: () => this.#waiting.size > 0, failWaiters: () => this.#failWaiters() });
   }
 
+  /** Undefined before the first blocking query. */
+  get freshness(): Freshness | undefined {
+    return this.#running && this.#tracker.freshness;
+  }
+
+  /** True from the moment an unreachable quorum has failed the waiters until it is reachable again. */
   get isCutOff(): boolean {
-    return this.#watchdog.isCutOff;
+    const { freshness } = this.#tracker;
+    const isReachable = freshness.state === 'stale' && ['rejected', 'lagging'].includes(freshness.cause);
+    return this.#watchdog.isOverdue && !isReachable;
   }
 
   /**
@@ -98,7 +101,7 @@ export class Changes {
       },
     };
     this.#waiting.add(waiting);
-    this.#watchdog.start();
+    this.#watchdog.arm();
     const forget = onAbort(signal, () => limit.abort());
     await sleep(timeoutMs, limit.signal);
     forget();
@@ -108,7 +111,6 @@ export class Changes {
   }
 
   #failWaiters(): void {
-    if (this.#waiting.size === 0) return;
     const fields = { prefix: this.#root, queries: this.#waiting.size };
     this.#log.warn(fields, 'cannot confirm that the watch is current; failing blocking queries');
     for (const { fail } of this.#waiting) fail();
@@ -116,6 +118,8 @@ export class Changes {
 
   async close(): Promise<void> {
     this.#stop.abort();
+    this.#watchdog.stop();
+    this.#tracker.close();
     for (const { wake } of this.#waiting) wake();
     await this.#running;
   }
@@ -132,43 +136,25 @@ export class Changes {
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#stop;
-    const backoff = new Backoff();
-    let trouble = '';
-    while (!signal.aborted) {
-      try {
-        const { revision } = await this.#start(signal);
-        // A watch that starts at a future revision would suppress progress responses on the client's stream.
-        this.#watch = this.#client.watch(this.#root, { prefix: true, start_revision: revision, signal });
-        for await (const item of this.#watch) {
-          backoff.reset();
-          trouble = '';
-          if (item.kind === 'compacted' || item.revision <= revision) continue;
-          this.#revision = Math.max(this.#revision, item.revision);
-          if (item.kind !== 'events') continue;
-          for (const { kv } of item.events) this.#note(byteStringToUtf8(kv.key), item.revision);
-        }
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!(error instanceof RosterError)) throw error;
-        const reason = messageOf(error);
-        if (reason !== trouble) this.#log.warn({ reason }, "cannot watch Consul's KV store; retrying");
-        trouble = reason;
-      }
-      await sleep(backoff.next(), signal);
+    const updates = mirror(this.#client, prefixRange(this.#root), {
+      signal: this.#stop.signal,
+      tracker: this.#tracker,
+      keysOnly: 'all',
+      onConfirmed: () => this.#watchdog.confirm(),
+      heartbeatIntervalMs: () => (this.#waiting.size > 0 || this.#watchdog.isOverdue ? CONFIRM_INTERVAL_MS : undefined),
+    });
+    for await (const update of updates) {
+      if (update.kind === 'list') this.#restart(update.revision, update.cause === 'reset');
+      if (update.kind !== 'events') continue;
+      for (const { kv } of update.events) this.#note(byteStringToUtf8(kv.key), update.revision);
     }
   }
 
-  /** Nothing is known of the time before. */
-  async #start(signal: AbortSignal): Promise<{ revision: number }> {
-    const { header } = await this.#client.range({ ...prefixRange(this.#root), limit: 1, keys_only: true }, { signal });
-    const { revision } = header!;
-    const isRestored = revision < this.#revision;
+  /** Nothing is known about the time before `revision`. */
+  #restart(revision: number, isReset: boolean): void {
     this.#changes = [];
     this.#since = revision;
-    this.#revision = revision;
-    for (const { index, wake } of this.#waiting) if (isRestored || index < revision) wake({ revision, isKnown: false });
-    return { revision };
+    for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: false });
   }
 
   #note(key: string, revision: number): void {

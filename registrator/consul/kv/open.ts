@@ -1,6 +1,7 @@
 /** Opens Consul's KV store, with sessions, locks and transactions, over the keys below a prefix of the store. */
 import { Hono } from 'hono';
 import type { Client } from '../../../client/client.ts';
+import type { Readers } from '../../../client/mirror/report.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import type { Callers } from '../access/callers.ts';
@@ -29,6 +30,7 @@ export interface KvOptions {
 
 export interface OpenedKv {
   readonly routes: Hono;
+  readers(): Readers;
   close(): Promise<void>;
 }
 
@@ -38,8 +40,9 @@ export function openKv(client: Client, { prefix, node, log, waits, callers, anyo
   const store = new KvStore(client, onDamaged);
   const access = new KvAccess(callers, anyoneWrites);
   const sessions = new Sessions(client, store, { node, log, onDamaged });
-  const [changes, sessionChanges] = [root, SESSIONS_ROOT].map((one) => new Changes(client, one, log));
-  const parts = { root, store, sessions, access, waits, changes: changes!, sessionChanges: sessionChanges! };
+  const changes = new Changes(client, root, 'consul-kv', log);
+  const sessionChanges = new Changes(client, SESSIONS_ROOT, 'consul-sessions', log);
+  const parts = { root, store, sessions, access, waits, changes, sessionChanges };
   const routes = new Hono();
   // A lock holder retries its failed query before it gives up. If each retry waited, its session could expire first.
   routes.on('GET', ['/v1/kv/*', '/v1/session/*'], async (context, next) =>
@@ -49,5 +52,10 @@ export function openKv(client: Client, { prefix, node, log, waits, callers, anyo
   const close = async (): Promise<void> => {
     await Promise.all([sessions.close(), parts.changes.close(), parts.sessionChanges.close()]);
   };
-  return { routes, close };
+  const readers = (): Readers => ({
+    'consul-kv': changes.freshness,
+    'consul-sessions': sessionChanges.freshness,
+    'consul-locks': sessions.freshness,
+  });
+  return { routes, readers, close };
 }

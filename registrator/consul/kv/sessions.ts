@@ -4,13 +4,15 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Client } from '../../../client/client.ts';
-import { follow } from '../../../client/follow.ts';
-import { keyBytes } from '../../../client/key.ts';
+import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { mirror } from '../../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../../client/mirror/report.ts';
+import { keyBytes, prefixRange } from '../../../client/key.ts';
 import { absent, put } from '../../../client/recipes/ops.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/host/log.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { OnDamaged } from './damaged.ts';
 import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
@@ -37,6 +39,7 @@ export class Sessions {
   readonly #node: string;
   readonly #log: Logger;
   readonly #onDamaged: OnDamaged;
+  readonly #tracker: FreshnessTracker;
   readonly #stop = new AbortController();
   /** The leases of this agent's sessions without a TTL. */
   readonly #own = new Set<bigint>();
@@ -48,11 +51,18 @@ export class Sessions {
     this.#node = node;
     this.#log = log;
     this.#onDamaged = onDamaged;
-    this.#running = Promise.all([this.#renew(), this.#followLocks()]);
+    this.#tracker = trackFreshness('consul-locks', log);
+    this.#running = Promise.all([this.#renew(), this.#watchLocks()]);
+  }
+
+  /** Of the watch on the locks; undefined without the permission to read them. */
+  get freshness(): Freshness | undefined {
+    return this.#tracker.isActive ? this.#tracker.freshness : undefined;
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
+    this.#tracker.close();
     await this.#running;
   }
 
@@ -169,21 +179,25 @@ export class Sessions {
   }
 
   /** Ends the locks of ended sessions, so that those who wait for a lock wake. */
-  async #followLocks(): Promise<void> {
+  async #watchLocks(): Promise<void> {
     const { signal } = this.#stop;
+    const warn = (error: RosterError): number => {
+      this.#log.warn({ reason: error.message }, "cannot watch the locks of Consul's KV store");
+      return REFUSED_MS;
+    };
+    const options = { signal, tracker: this.#tracker, keysOnly: 'all', onDenied: warn } as const;
     while (!signal.aborted) {
       try {
-        for await (const step of follow(this.#client, `${LOCKS_ROOT}/`, signal, { prefix: true, keysOnly: true })) {
-          if (step.kind === 'list') await this.#endOldLocks(step.kvs);
-          else {
-            const gone = step.events.filter(({ type }) => type === EventType.values.DELETE);
-            if (gone.length > 0) void this.#endSoon(keysOfLocks(gone.map(({ kv }) => kv.key)));
-          }
+        for await (const update of mirror(this.#client, prefixRange(`${LOCKS_ROOT}/`), options)) {
+          if (update.kind === 'list') await this.#endOldLocks(update.kvs);
+          if (update.kind !== 'events') continue;
+          const gone = update.events.filter(({ type }) => type === EventType.values.DELETE);
+          if (gone.length > 0) void this.#endSoon(keysOfLocks(gone.map(({ kv }) => kv.key)));
         }
       } catch (error) {
+        // Ending the old locks has failed.
         if (!(error instanceof RosterError)) throw error;
-        this.#log.warn({ reason: messageOf(error) }, "cannot follow the locks of Consul's KV store");
-        await sleep(REFUSED_MS, signal);
+        if (!signal.aborted) await sleep(warn(error), signal);
       }
     }
   }

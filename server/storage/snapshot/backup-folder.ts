@@ -2,8 +2,8 @@
  * The folder that `rosterctl backup` fills: snapshots, and files with the changes between them. Names tell time and
  * revision, so that they sort by age.
  */
-import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, rename } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { SnapshotFile } from './file.ts';
 
@@ -24,8 +24,25 @@ const NAMES: Readonly<Record<Kind, RegExp>> = {
 };
 
 export function backupPath(folder: string, kind: Kind, timeMs: number, revision: number): string {
-  const time = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
-  return join(folder, `${kind}-${time}-${revision}.${kind === 'snapshot' ? 'db' : 'log'}`);
+  return join(folder, `${kind}-${formatTime(timeMs)}-${revision}.${kind === 'snapshot' ? 'db' : 'log'}`);
+}
+
+const formatTime = (timeMs: number): string => new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
+
+/**
+ * Moves all changes, and the snapshots that were complete at `untilMs`, into a new subdirectory, which is a backup folder
+ * itself. Returns its path.
+ */
+export async function setAsideBackups(folder: string, untilMs = Date.now()): Promise<string> {
+  const target = join(folder, `before-reset-${formatTime(Date.now())}`);
+  await mkdir(target, { recursive: true, mode: 0o700 });
+  // The times in the names are rounded up to whole seconds.
+  const snapshots = (await backupFiles(folder, 'snapshot')).filter(({ timeMs }) => timeMs < untilMs + 1_000);
+  // The changes go last: after a crash, they reveal the reset again.
+  for (const { path } of [...snapshots, ...(await backupFiles(folder, 'changes'))]) {
+    await rename(path, join(target, basename(path)));
+  }
+  return target;
 }
 
 /** The files of one kind, the oldest first. */

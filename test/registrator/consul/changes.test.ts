@@ -1,10 +1,12 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { WatchItem } from '../../../client/api.ts';
+import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../client/api.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
+import { LagError } from '../../../client/mirror/freshness.ts';
+import { HEARTBEAT_INTERVAL_MS } from '../../../client/watch/watch.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { aborted } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { CHANGES_MAX, Changes } from '../../../registrator/consul/kv/changes.ts';
 import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/consul/kv/watchdog.ts';
 import { WAITING_MAX, Waits } from '../../../registrator/consul/waits.ts';
@@ -16,12 +18,16 @@ it('returns at once for changes that are no longer remembered', async () => {
     async *watch(_root: string, { signal }: { signal: AbortSignal }): AsyncGenerator<WatchItem> {
       for (let revision = 2; revision <= revisions + 1; revision++) {
         const key = utf8ToByteString(revision === 2 ? '/kv/old' : '/kv/new');
-        yield { kind: 'events', revision, events: [{ type: 0, kv: { key } }] } as unknown as WatchItem;
+        yield {
+          kind: 'events',
+          revision,
+          events: [{ type: 0, kv: { key, value: new Uint8Array() } }],
+        } as unknown as WatchItem;
       }
       await new Promise((resolve) => signal.addEventListener('abort', resolve));
     },
   } as unknown as KeyCalls;
-  const changes = new Changes(client, '/kv/', silentLogger);
+  const changes = new Changes(client, '/kv/', 'consul-kv', silentLogger);
   const { signal } = new AbortController();
   const after = (key: string, index: number, ms: number) => changes.after({ key, isPrefix: false }, index, ms, signal);
   expect(await after('/kv/new', revisions, 60_000)).toBe(revisions + 1);
@@ -32,25 +38,26 @@ it('returns at once for changes that are no longer remembered', async () => {
 });
 
 describe('a waiting query', () => {
-  /** A store whose watches deliver nothing. */
+  /** A client whose watch delivers nothing, and whose heartbeat fails with `store.error`. */
   function setUp() {
-    const store = { revision: 5, modified: 5, hasLeader: true, isBusy: false, reads: 0 };
+    const store = { error: undefined as Error | undefined, heartbeats: 0 };
+    const beat = async (heartbeat: WatchHeartbeat, signal: AbortSignal) => {
+      while (!signal.aborted) {
+        await sleep(heartbeat.intervalMs ?? HEARTBEAT_INTERVAL_MS, signal);
+        store.heartbeats++;
+        if (store.error === undefined) heartbeat.onConfirmed();
+        else heartbeat.onUnconfirmed(store.error);
+      }
+      return { done: true };
+    };
     const client = {
-      async range() {
-        store.reads++;
-        if (!store.hasLeader) throw rosterError('NoLeader');
-        if (store.isBusy) store.revision++;
-        return { header: { revision: store.revision }, kvs: [{ mod_revision: store.modified }] };
-      },
-      requestProgress() {},
-      watch(_root: string, { signal }: { signal: AbortSignal }) {
-        const end = new AbortController();
-        const next = () => aborted(AbortSignal.any([signal, end.signal])).then(() => ({ done: true }));
-        return { [Symbol.asyncIterator]: () => ({ next }), return: () => end.abort() };
-      },
+      range: async () => ({ header: { revision: 5 }, kvs: [] }),
+      watch: (_root: unknown, { heartbeat, signal }: Required<WatchOptions>) => ({
+        [Symbol.asyncIterator]: () => ({ next: () => beat(heartbeat, signal) }),
+      }),
     } as unknown as KeyCalls;
     vi.useFakeTimers();
-    const changes = new Changes(client, '/kv/', silentLogger);
+    const changes = new Changes(client, '/kv/', 'consul-kv', silentLogger);
     onTestFinished(async () => {
       await changes.close();
       vi.useRealTimers();
@@ -63,52 +70,43 @@ describe('a waiting query', () => {
     return { store, query, changes };
   }
 
-  it('outlasts a leader election, and leaves no load behind', async () => {
+  it('outlasts a leader election, and then returns to the idle heartbeat', async () => {
     const { store, query } = setUp();
     await vi.advanceTimersByTimeAsync(10_900);
-    store.hasLeader = false;
+    store.error = rosterError('NoLeader');
     await vi.advanceTimersByTimeAsync(4_000);
-    store.hasLeader = true;
+    store.error = undefined;
     await vi.advanceTimersByTimeAsync(45_100 + CONFIRM_INTERVAL_MS);
     expect(query.outcome).toBeUndefined();
-    const { reads } = store;
+    store.heartbeats = 0;
     await vi.advanceTimersByTimeAsync(600_000);
-    expect(store.reads).toBe(reads);
+    expect(store.heartbeats).toBe(600_000 / HEARTBEAT_INTERVAL_MS);
   });
 
   it.each([
-    ['the cluster has no leader', { hasLeader: false }],
-    ['the watch stalls while reads still work', { isBusy: true }],
-  ])('fails in time if %s', async (_, fault) => {
-    const { store, query } = setUp();
+    ['the cluster has no leader', rosterError('NoLeader'), true],
+    ['the watch lags while reads still work', new LagError('still receiving revision 3'), false],
+    ['the store rejects the agent', rosterError('AuthFailed'), false],
+  ])('fails in time if %s', async (_, error, isCutOff) => {
+    const { store, query, changes } = setUp();
     await vi.advanceTimersByTimeAsync(10_000);
-    Object.assign(store, fault);
-    await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX + CONFIRM_INTERVAL_MS);
+    store.error = error;
+    await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX);
     expect(query.outcome).toMatchObject({ status: 500, message: 'No cluster leader' });
+    expect(changes.isCutOff).toBe(isCutOff);
   });
 
   it('leaves the agent cut off until the quorum is back', async () => {
     const { store, changes } = setUp();
     await vi.advanceTimersByTimeAsync(10_000);
-    store.hasLeader = false;
+    store.error = rosterError('NoLeader');
     await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX - 2 * CONFIRM_INTERVAL_MS);
     expect(changes.isCutOff).toBe(false);
     await vi.advanceTimersByTimeAsync(600_000);
     expect(changes.isCutOff).toBe(true);
-    store.hasLeader = true;
+    store.error = undefined;
     await vi.advanceTimersByTimeAsync(CONFIRM_INTERVAL_MS);
     expect(changes.isCutOff).toBe(false);
-  });
-
-  it.each([
-    ['returns a change that a stalled watch has missed', { revision: 6, modified: 6 }, 6],
-    ['keeps waiting if the store only withholds progress', { revision: 6 }, 'waiting'],
-  ])('%s', async (_, change, outcome) => {
-    const { store, query } = setUp();
-    await vi.advanceTimersByTimeAsync(10_000);
-    Object.assign(store, change);
-    await vi.advanceTimersByTimeAsync(2 * UNCONFIRMED_MS_MAX);
-    expect(query.outcome).toBe(outcome);
   });
 });
 

@@ -1,7 +1,8 @@
 /** A catalog of services without a store, for tests. */
 import type { WatchItem } from '../../../client/api.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
-import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import { ResponseHeader, EventType, type KeyValue } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 
@@ -19,7 +20,12 @@ export async function changingCatalog(pairs: readonly Pair[]) {
   const changes: { type: number; pair: Pair }[] = [];
   let wake = (): void => {};
   const client = {
-    getPrefix: async () => ({ kvs: pairs.map((pair) => keyValue(pair, FIRST_REVISION)), revision: FIRST_REVISION }),
+    range: async () => ({
+      header: { ...defaults(ResponseHeader), revision: FIRST_REVISION },
+      kvs: pairs.map((pair) => keyValue(pair, FIRST_REVISION)),
+      more: false,
+      count: pairs.length,
+    }),
     async *watch(_key: unknown, { signal }: { signal?: AbortSignal } = {}): AsyncIterableIterator<WatchItem> {
       signal?.addEventListener('abort', () => wake());
       for (let revision = FIRST_REVISION + 1; !signal?.aborted; ) {

@@ -1,16 +1,22 @@
 /**
  * Runs all watches of a client on one stream: creates them, dispatches responses by id, and creates the watches again
- * after a reconnect. The position of each watch and its queue are in watch.ts.
+ * after a reconnect, once each has verified the store's history. The position of each watch and its queue are in watch.ts.
  */
-import { errorFromText, GrpcStatus, otherError, type RosterError } from '../core/errors.ts';
-import { rpcs } from '../core/rpc/table.ts';
-import type { WatchRequest, WatchResponse } from '../core/wire/messages.ts';
-import type { EndpointSet } from './endpoint-set.ts';
-import { LastingStream } from './lasting-stream.ts';
-import type { Watch, WatchHost } from './watch.ts';
+import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { rpcs } from '../../core/rpc/table.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { WatchRequest, WatchResponse } from '../../core/wire/messages.ts';
+import { onAbort } from '../../lib/host/wait.ts';
+import type { EndpointSet } from '../endpoint-set.ts';
+import { LastingStream } from '../lasting-stream.ts';
+import { Heartbeat, type HeartbeatHost } from './heartbeat.ts';
+import { Watch, type WatchHost } from './watch.ts';
 
 /** Limit on the watches of one client, because each uses memory of the server. */
 export const WATCHES_MAX = 10_000;
+
+/** Limit on the watches that verify the store's history concurrently. */
+const VERIFYING_MAX = 32;
 
 /** The id in a response that concerns all watches of a stream. */
 const ALL_WATCHES = -1n;
@@ -23,7 +29,19 @@ const FINAL: ReadonlySet<number> = new Set([
   GrpcStatus.INVALID_ARGUMENT,
 ]);
 
-export class WatchHub implements WatchHost {
+/** The state of one open stream. */
+interface Session {
+  readonly life: AbortController;
+  readonly heartbeat: Heartbeat;
+  /** Watches that wait for their turn to verify. */
+  readonly unverified: Watch[];
+  verifying: number;
+}
+
+export class WatchHub implements WatchHost, HeartbeatHost {
+  readonly readRevision: HeartbeatHost['readRevision'];
+  revision = 0;
+  responses = 0;
   readonly #stream: LastingStream<WatchRequest, WatchResponse>;
   readonly #watches = new Set<Watch>();
   /**
@@ -33,9 +51,10 @@ export class WatchHub implements WatchHost {
   #creating: (Watch | undefined)[] = [];
   #byId = new Map<bigint, Watch>();
   #ids = new Map<Watch, bigint>();
-  #open = false;
+  #session: Session | undefined;
 
-  constructor(endpoints: EndpointSet) {
+  constructor(endpoints: EndpointSet, readRevision: HeartbeatHost['readRevision']) {
+    this.readRevision = readRevision;
     this.#stream = new LastingStream(
       endpoints,
       rpcs.watch,
@@ -44,7 +63,7 @@ export class WatchHub implements WatchHost {
         message: (response) => this.#received(response),
         broken: (error) => this.#broken(error),
         unreachable: (error) => {
-          for (const watch of [...this.#watches]) watch.onUnreachable?.(error);
+          for (const watch of [...this.#watches]) watch.unreachable(error);
         },
       },
       { requireLeader: true },
@@ -71,7 +90,14 @@ export class WatchHub implements WatchHost {
   }
 
   create(watch: Watch): void {
-    if (!this.#open) return;
+    const session = this.#session;
+    if (session === undefined) return;
+    if (watch.mustVerify) {
+      session.unverified.push(watch);
+      if (session.verifying < VERIFYING_MAX) void this.#verify(session);
+      return;
+    }
+    if (watch.isMonitored) session.heartbeat.add(watch);
     this.#creating.push(watch);
     this.#stream.send({ create_request: watch.createRequest() });
   }
@@ -83,7 +109,7 @@ export class WatchHub implements WatchHost {
     if (id === undefined) return;
     this.#byId.delete(id);
     this.#ids.delete(watch);
-    if (this.#open) this.#stream.send({ cancel_request: { watch_id: id } });
+    this.#stream.send({ cancel_request: { watch_id: id } });
   }
 
   remove(watch: Watch): void {
@@ -94,13 +120,55 @@ export class WatchHub implements WatchHost {
     this.#stream.stop();
   }
 
+  monitored(): Watch[] {
+    return [...this.#watches].filter((watch) => watch.isMonitored && !watch.released && !watch.mustVerify);
+  }
+
+  get isAwaitingAnswer(): boolean {
+    return this.#creating.length > 0;
+  }
+
+  /** Creates a watch and cancels it again. A rejection is an answer, too. */
+  probe(key: ByteString, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const watch: Watch = new Watch(this, { key }, { onCreated: () => watch.end() });
+      watch.onEnd = resolve;
+      this.create(watch);
+      onAbort(signal, () => watch.end());
+    });
+  }
+
+  restart(reason: RosterError): void {
+    this.#stream.restart(reason);
+  }
+
+  async #verify(session: Session): Promise<void> {
+    const { signal } = session.life;
+    session.verifying++;
+    try {
+      for (let watch = session.unverified.shift(); watch && !signal.aborted; watch = session.unverified.shift()) {
+        if (this.#watches.has(watch)) await watch.verify(signal);
+        if (this.#watches.has(watch) && !signal.aborted) this.create(watch);
+      }
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      if (!signal.aborted) this.#stream.restart(error);
+    } finally {
+      session.verifying--;
+    }
+  }
+
   #opened(): void {
     this.#forgetStream();
-    this.#open = true;
+    const life = new AbortController();
+    this.#session = { life, heartbeat: new Heartbeat(this, life.signal), unverified: [], verifying: 0 };
     for (const watch of this.#watches) if (!watch.released) this.create(watch);
   }
 
   #received(response: WatchResponse): void {
+    this.responses++;
+    // etcd's gRPC proxy makes up some headers, without a cluster ID.
+    if (response.header?.cluster_id) this.revision = Math.max(this.revision, response.header.revision);
     if (response.created) {
       const watch = this.#creating.shift();
       if (watch === undefined) {
@@ -143,11 +211,16 @@ export class WatchHub implements WatchHost {
 
   #broken(error: RosterError): void {
     this.#forgetStream();
-    if (FINAL.has(error.status)) for (const watch of [...this.#watches]) watch.end(error);
+    for (const watch of [...this.#watches]) {
+      if (FINAL.has(error.status)) watch.end(error);
+      else watch.interrupt(error);
+    }
   }
 
   #forgetStream(): void {
-    this.#open = false;
+    this.#session?.life.abort();
+    this.#session = undefined;
+    this.revision = 0;
     this.#creating = [];
     this.#byId.clear();
     this.#ids.clear();

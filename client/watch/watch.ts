@@ -2,10 +2,12 @@
  * One watch as seen by its consumer: an iterator over whole revisions, each exactly once, even across reconnects. Has
  * the position in the history and a bounded queue; the stream is handled by watch-hub.ts.
  */
-import { errorFromText, GrpcStatus, otherError, type RosterError } from '../core/errors.ts';
-import { defaults } from '../core/wire/binary.ts';
-import { type Event, type ResponseHeader, WatchCreateRequest, type WatchResponse } from '../core/wire/messages.ts';
-import type { WatchEvent, WatchItem } from './api.ts';
+import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { defaults } from '../../core/wire/binary.ts';
+import { type Event, type ResponseHeader, WatchCreateRequest, type WatchResponse } from '../../core/wire/messages.ts';
+import type { WatchEvent, WatchHeartbeat, WatchHistory, WatchItem } from '../api.ts';
+import { LagError } from '../mirror/freshness.ts';
 
 /**
  * Limits on the queue of one watch. Past them, the watch is cancelled on the server, and resumed at its position when
@@ -14,6 +16,18 @@ import type { WatchEvent, WatchItem } from './api.ts';
  */
 export const WATCH_QUEUE_ITEMS_MAX = 4_096;
 export const WATCH_QUEUE_BYTES_MAX = 16 * 1024 * 1024;
+
+export const HEARTBEAT_INTERVAL_MS = 4_000;
+/** A watch that has received old events this recently is still catching up. */
+const CATCH_UP_MS = 500;
+
+export interface WatchHooks {
+  readonly whole?: boolean | undefined;
+  readonly onCreated?: ((revision: number) => void) | undefined;
+  readonly onUnreachable?: ((error: RosterError) => void) | undefined;
+  readonly heartbeat?: WatchHeartbeat | undefined;
+  readonly history?: WatchHistory | undefined;
+}
 
 /** The interface of a watch to the hub. */
 export interface WatchHost {
@@ -38,8 +52,7 @@ interface Queued {
 export class Watch implements AsyncIterableIterator<WatchItem> {
   readonly #host: WatchHost;
   readonly #request: WatchCreateRequest;
-  readonly #whole: boolean;
-  readonly #onCreated: ((revision: number) => void) | undefined;
+  readonly #hooks: WatchHooks;
   /** The first revision that is not queued yet; 0 until the server has reported the current one. */
   #next: number;
   #parts: Event[] = [];
@@ -49,22 +62,18 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   #over = false;
   #failure: RosterError | undefined;
   #waiting: Waiting[] = [];
+  #isConfirmed: boolean;
+  #mustVerify = false;
+  #lastEventsMs = Number.NEGATIVE_INFINITY;
   /** Called once, when the watch has ended. */
   onEnd: (() => void) | undefined;
-  /** Called whenever no endpoint could be reached. */
-  onUnreachable: ((error: RosterError) => void) | undefined;
 
-  constructor(
-    host: WatchHost,
-    request: Partial<WatchCreateRequest>,
-    onCreated?: (revision: number) => void,
-    whole = false,
-  ) {
+  constructor(host: WatchHost, request: Partial<WatchCreateRequest>, hooks: WatchHooks = {}) {
     this.#host = host;
     this.#request = { ...defaults(WatchCreateRequest), ...request };
     this.#next = this.#request.start_revision;
-    this.#onCreated = onCreated;
-    this.#whole = whole;
+    this.#hooks = hooks;
+    this.#isConfirmed = hooks.heartbeat?.isConfirmed ?? false;
   }
 
   // ---- called by the consumer
@@ -113,6 +122,39 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     return this.#released;
   }
 
+  get key(): ByteString {
+    return this.#request.key;
+  }
+
+  /** Whether the stream has broken since the watch last knew that the store has the history that it delivered. */
+  get mustVerify(): boolean {
+    return this.#mustVerify;
+  }
+
+  /** The stream has broken, or could not be opened. */
+  interrupt(error: RosterError): void {
+    this.#mustVerify = true;
+    this.doubt(error);
+  }
+
+  unreachable(error: RosterError): void {
+    this.#hooks.onUnreachable?.(error);
+  }
+
+  /** Ends the watch if the store was restored or rebuilt. Rejects if the store is unreachable or `signal` fires. */
+  async verify(signal: AbortSignal): Promise<void> {
+    const current = await this.#hooks.history?.findReset(signal).catch((error: unknown) => {
+      // The server gives its own reason when it rejects the watch.
+      if (error instanceof RosterError && error.kind === 'refused') return undefined;
+      throw error;
+    });
+    if (signal.aborted || this.#over) return;
+    this.#mustVerify = false;
+    if (current === undefined) return;
+    this.#push({ kind: 'compacted', compactRevision: current, reset: true }, 0);
+    this.end();
+  }
+
   /** The request with which the watch resumes without gaps or duplicates. */
   createRequest(): WatchCreateRequest {
     this.#parts = [];
@@ -123,14 +165,15 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   receive(response: WatchResponse): void {
     if (this.#over || this.#released) return;
     if (response.canceled) this.#cancelledByServer(response);
-    else if (response.created) this.#created(response.header?.revision ?? 0);
+    else if (response.created) this.#created(response.header);
     else if (response.fragment) {
       for (const event of response.events) this.#parts.push(event);
     } else {
       const all = this.#parts.length === 0 ? response.events : this.#parts.concat(response.events);
       const events = all.filter(hasPair);
       this.#parts = [];
-      if (events.length > 0 && this.#whole) this.#receiveWhole(events, response.header);
+      this.#record(events, response.header);
+      if (events.length > 0 && this.#hooks.whole) this.#receiveWhole(events, response.header);
       else if (events.length > 0) this.#receiveEvents(events);
       else this.#receiveProgress(response.header?.revision ?? 0);
       this.#releaseWhenFull();
@@ -163,11 +206,54 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     this.#failure = error;
   }
 
-  #created(revision: number): void {
+  // ---- called by the heartbeat
+
+  get isMonitored(): boolean {
+    return this.#hooks.heartbeat !== undefined;
+  }
+
+  get isConfirmed(): boolean {
+    return this.#isConfirmed;
+  }
+
+  get heartbeatIntervalMs(): number {
+    return this.#hooks.heartbeat?.intervalMs ?? HEARTBEAT_INTERVAL_MS;
+  }
+
+  /** The stream is healthy. `dueRevision` is old enough that its events must have arrived long ago. */
+  confirm(dueRevision: number): void {
+    if (this.#over || this.#released) return;
+    if (this.#next <= dueRevision && performance.now() - this.#lastEventsMs < CATCH_UP_MS) {
+      this.doubt(new LagError(`still receiving revision ${this.#next - 1}`));
+      return;
+    }
+    this.#isConfirmed = true;
+    this.#hooks.heartbeat?.onConfirmed();
+  }
+
+  doubt(error: Error): void {
+    if (this.#over) return;
+    this.#isConfirmed = false;
+    this.#hooks.heartbeat?.onUnconfirmed(error);
+  }
+
+  // ---- responses
+
+  #created(header: ResponseHeader | undefined): void {
+    const revision = header?.revision ?? 0;
     // A watch without a start revision begins after the revision at which the server created it. That is recorded, so
     // that a reconnect before the first event does not start later.
     if (this.#next === 0) this.#next = revision + 1;
-    this.#onCreated?.(revision);
+    this.#hooks.history?.record(Math.min(this.#next - 1, revision), [], header);
+    this.#hooks.onCreated?.(revision);
+  }
+
+  #record(events: readonly WatchEvent[], header: ResponseHeader | undefined): void {
+    const isRepeated = (events[0]?.kv.mod_revision ?? this.#next) < this.#next;
+    const fresh = isRepeated ? events.filter(({ kv }) => kv.mod_revision >= this.#next) : events;
+    if (fresh.length > 0) this.#lastEventsMs = performance.now();
+    const revision = events.at(-1)?.kv.mod_revision ?? header?.revision ?? 0;
+    this.#hooks.history?.record(revision, fresh, header);
   }
 
   #cancelledByServer(response: WatchResponse): void {
@@ -234,6 +320,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   #releaseWhenFull(): void {
     if (this.#queue.length <= WATCH_QUEUE_ITEMS_MAX && this.#queuedBytes <= WATCH_QUEUE_BYTES_MAX) return;
     this.#released = true;
+    this.doubt(new LagError('the application consumes changes too slowly'));
     this.#host.release(this);
   }
 }

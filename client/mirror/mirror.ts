@@ -1,0 +1,183 @@
+/**
+ * The one loop that lists a range, watches it and recovers. Every long-running reader uses it, and learns through its
+ * {@link FreshnessTracker} whether its data is current.
+ */
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { fromByteString } from '../../core/util/bytes.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
+import { Backoff, sleep, within } from '../../lib/host/wait.ts';
+import type { EtcdClient, WatchItem } from '../api.ts';
+import type { KeyRange } from '../key.ts';
+import { readAll } from '../pages.ts';
+import { Checkpoint } from '../watch/checkpoint.ts';
+import type { FreshnessTracker } from './freshness.ts';
+
+export const RETRY_MIN_MS = 100;
+export const RETRY_MAX_MS = 5_000;
+/** A list that is older than this when its watch starts is verified first, because the store may have been replaced. */
+const UNWATCHED_MS_MAX = 1_000;
+
+export type MirrorClient = Pick<EtcdClient, 'range' | 'watch'>;
+
+/** All pairs of a range at one revision. */
+export interface RangeList {
+  readonly revision: number;
+  readonly kvs: readonly KeyValue[];
+}
+
+/** `gap`: the store has compacted changes that were not delivered. `reset`: it was restored or rebuilt. */
+export type ListCause = 'start' | 'gap' | 'reset';
+
+export type MirrorUpdate =
+  | (RangeList & { readonly kind: 'list'; readonly cause: ListCause; readonly checkpoint: Checkpoint })
+  | Exclude<WatchItem, { kind: 'compacted' }>;
+
+export interface TailOptions {
+  /** Ends the iteration. */
+  readonly signal: AbortSignal;
+  readonly tracker: FreshnessTracker;
+  /** Identifies the range to the tracker. */
+  readonly source?: unknown;
+  /** Whether to throw a rejection by the store instead of retrying it. An unreachable store is always retried. */
+  readonly isFatal?: (error: RosterError) => boolean;
+  /**
+   * For readers that also work without the permission: a denial is then no failure. Returns the delay until the next
+   * attempt in milliseconds.
+   */
+  readonly onDenied?: (error: RosterError) => number;
+  /** Called whenever no endpoint could be reached, or a request has failed and will be retried. */
+  readonly onError?: ((error: RosterError) => void) | undefined;
+  /** Called whenever the store confirms that nothing is missing. */
+  readonly onConfirmed?: (() => void) | undefined;
+  /** Called before each heartbeat. Undefined stands for the default. */
+  readonly heartbeatIntervalMs?: () => number | undefined;
+}
+
+export interface MirrorOptions extends TailOptions {
+  /** Start from a list that the caller has made itself. */
+  readonly from?: Checkpoint | undefined;
+  /** Start with the keys as they were at this revision. */
+  readonly revision?: number;
+  /** Omit the values from the first list, or from all of them. */
+  readonly keysOnly?: 'first' | 'all' | undefined;
+}
+
+/** Yields the pairs of `range`, then every change. Yields a new list when changes are lost. */
+export async function* mirror(
+  client: MirrorClient,
+  range: KeyRange,
+  options: MirrorOptions,
+): AsyncGenerator<MirrorUpdate, void, void> {
+  const { signal, tracker, keysOnly } = options;
+  let cause: ListCause = 'start';
+  for (let checkpoint = options.from; !signal.aborted; checkpoint = undefined) {
+    if (checkpoint === undefined) {
+      const isFirst: boolean = cause === 'start';
+      const revision = isFirst ? (options.revision ?? 0) : 0;
+      const request = { signal, revision, keysOnly: keysOnly === 'all' || (keysOnly === 'first' && isFirst) };
+      const list: RangeList | undefined = await readConfirmed(options, () => readAll(client, range, request));
+      if (list === undefined) return;
+      checkpoint = new Checkpoint(client, range, list);
+      yield { kind: 'list', cause, checkpoint, ...list };
+    }
+    cause = 'gap';
+    for await (const item of tail(client, checkpoint, options)) {
+      if (item.kind !== 'compacted') yield item;
+      else if (item.reset) cause = 'reset';
+    }
+    if (cause === 'reset') tracker.noteReset();
+  }
+}
+
+/** Yields every change after `checkpoint`, for readers that keep no copy. Ends with a `compacted` item if changes are lost. */
+export async function* tail(
+  client: MirrorClient,
+  checkpoint: Checkpoint,
+  options: TailOptions,
+): AsyncGenerator<WatchItem, void, void> {
+  const { signal, tracker, source, heartbeatIntervalMs, onError } = options;
+  const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
+  for (let mustVerify = performance.now() - checkpoint.createdMs > UNWATCHED_MS_MAX; ; mustVerify = true) {
+    try {
+      const current = mustVerify ? await checkpoint.findReset(signal) : undefined;
+      if (current !== undefined) return yield { kind: 'compacted', compactRevision: current, reset: true };
+      return yield* client.watch(fromByteString(checkpoint.range.key), {
+        rangeEnd: fromByteString(checkpoint.range.range_end),
+        start_revision: checkpoint.revision + 1,
+        progress_notify: true,
+        signal,
+        history: checkpoint,
+        ...(onError && { onUnreachable: onError }),
+        heartbeat: {
+          get intervalMs() {
+            return heartbeatIntervalMs?.();
+          },
+          isConfirmed: !mustVerify,
+          onConfirmed() {
+            backoff.reset();
+            confirm(options);
+          },
+          onUnconfirmed: (error) => tracker.fail(source, error),
+        },
+      });
+    } catch (error) {
+      await pauseAfter(error, backoff, options);
+      if (signal.aborted) return;
+    }
+  }
+}
+
+/**
+ * For readers that need several ranges at one revision and read them in a transaction: resolves when any of them may
+ * have changed since its list, or when `signal` fires.
+ */
+export async function waitForChange(
+  client: MirrorClient,
+  lists: readonly (RangeList & KeyRange)[],
+  options: TailOptions,
+): Promise<void> {
+  await within(options.signal, (signal) => {
+    const watch = async (list: RangeList & KeyRange): Promise<void> => {
+      const items = tail(client, new Checkpoint(client, list, list), { ...options, signal });
+      for await (const { kind } of items) if (kind !== 'progress') return;
+    };
+    return Promise.race(lists.map(watch));
+  });
+}
+
+/**
+ * Repeats a linearizable read with backoff, and reports its failures and its success to the tracker. Resolves with
+ * undefined when `signal` fires.
+ */
+export async function readConfirmed<T>(options: TailOptions, read: () => Promise<T>): Promise<T | undefined> {
+  const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
+  while (!options.signal.aborted) {
+    try {
+      const result = await read();
+      confirm(options);
+      return result;
+    } catch (error) {
+      await pauseAfter(error, backoff, options);
+    }
+  }
+  return undefined;
+}
+
+function confirm({ tracker, source, onConfirmed }: TailOptions): void {
+  tracker.confirm(source);
+  onConfirmed?.();
+}
+
+async function pauseAfter(error: unknown, backoff: Backoff, options: TailOptions): Promise<void> {
+  const { signal, tracker, source, isFatal, onDenied, onError } = options;
+  if (signal.aborted) return;
+  if (!(error instanceof RosterError)) throw error;
+  if (onDenied !== undefined && error.status === GrpcStatus.PERMISSION_DENIED) {
+    tracker.forget(source);
+    return sleep(onDenied(error), signal);
+  }
+  tracker.fail(source, error);
+  if (error.kind !== 'unreachable' && isFatal?.(error)) throw error;
+  onError?.(error);
+  await sleep(backoff.next(), signal);
+}

@@ -1,0 +1,77 @@
+/** Freshness in the form that every program uses in its log, health endpoint, status command and metrics. */
+import type { Logger } from '../../lib/host/log.ts';
+import { type Freshness, FreshnessTracker, type StaleCause } from './freshness.ts';
+
+/** The readers of one program by name. A reader that is not running is undefined. */
+export type Readers = Readonly<Record<string, Freshness | undefined>>;
+
+const CAUSES: Readonly<Record<StaleCause, string>> = {
+  starting: 'the store has not been read yet',
+  unreachable: 'the store is unreachable',
+  'no-leader': 'the cluster has no leader',
+  rejected: 'the store rejects the requests',
+  lagging: 'the watch is falling behind',
+  failed: 'an operation is failing',
+};
+
+/** One sentence about `reader`. */
+export function describeFreshness(reader: string, freshness: Freshness): string {
+  if (freshness.state === 'current') return `${reader} is current`;
+  const { cause, reason, confirmedAt } = freshness;
+  const since = confirmedAt === undefined ? '' : `; last confirmed ${confirmedAt.toISOString().replace(/\.\d+/, '')}`;
+  return `${reader} is stale: ${CAUSES[cause]}${cause === 'starting' ? '' : ` (${reason})`}${since}`;
+}
+
+/** Describes the stale readers; undefined if there is none. */
+export function describeStale(readers: Readers): string | undefined {
+  const stale = running(readers).filter(([, { state }]) => state === 'stale');
+  return stale.length === 0 ? undefined : stale.map((entry) => describeFreshness(...entry)).join('. ');
+}
+
+/**
+ * The body of `/health`, which lists the readers if `url` has the parameter `verbose`. A stale program still counts as
+ * healthy, because a restart would only lose its data.
+ */
+export function reportHealth(url: string, readers: Readers, warning = describeStale(readers)): object {
+  return { health: 'true', warning, ...(isVerbose(url) && { readers }) };
+}
+
+export const isVerbose = (url: string): boolean => /[?&]verbose(?:$|[=&])/.test(url);
+
+/** Returns a tracker that logs its changes. */
+export function trackFreshness(reader: string, log: Logger): FreshnessTracker {
+  const onChange = (freshness: Freshness): void => {
+    if (freshness.state === 'current') log.info({ reader }, `${reader} is current again`);
+    else {
+      const { cause, reason, confirmedAt } = freshness;
+      log.warn({ reader, cause, reason, confirmedAt }, `${reader} is stale: ${CAUSES[cause]}`);
+    }
+  };
+  return new FreshnessTracker(onChange, () =>
+    log.warn({ reader }, 'the store was restored or rebuilt; reading it again'),
+  );
+}
+
+/** Returns lines in Prometheus' text format. */
+export function formatFreshnessMetrics(readers: Readers): string {
+  const gauge = (name: string, help: string, read: (freshness: Freshness) => number): string[] => [
+    `# HELP ${name} ${help}`,
+    `# TYPE ${name} gauge`,
+    ...running(readers).map(([reader, freshness]) => `${name}{reader="${reader}"} ${read(freshness)}`),
+  ];
+  return [
+    ...gauge('roster_reader_stale', '1 while the reader cannot confirm that its data is current.', ({ state }) =>
+      Number(state === 'stale'),
+    ),
+    ...gauge(
+      'roster_reader_confirmed_timestamp_seconds',
+      'Unix time at which the data was last confirmed to be current; 0 if it never was.',
+      ({ confirmedAt }) => (confirmedAt?.getTime() ?? 0) / 1_000,
+    ),
+    '',
+  ].join('\n');
+}
+
+function running(readers: Readers): [string, Freshness][] {
+  return Object.entries(readers).filter((entry): entry is [string, Freshness] => entry[1] !== undefined);
+}

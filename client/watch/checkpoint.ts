@@ -1,0 +1,174 @@
+/**
+ * Remembers enough of what a watch has seen to tell whether the store still has that history. After a restore or
+ * rebuild, the cluster ID can be the same and the revision can have passed the old one, so keys are compared as well.
+ */
+import { RosterError } from '../../core/errors.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { crc32 } from '../../core/util/crc32.ts';
+import {
+  EventType,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+  type ResponseHeader,
+} from '../../core/wire/messages.ts';
+import type { EtcdClient, WatchEvent, WatchHistory } from '../api.ts';
+import type { KeyRange } from '../key.ts';
+
+/** A listed range within these limits is compared in full, which also detects a script that was replayed with changes. */
+export const COMPARED_KEYS_MAX = 256;
+const COMPARED_BYTES_MAX = 256 * 1024;
+const HASHED_BYTES_MAX = 16 * 1024;
+
+interface Fingerprint {
+  readonly revision: number;
+  readonly lease: bigint;
+  /** 0 also for a pair that was listed without its value. */
+  readonly bytes: number;
+  readonly checksum: number;
+}
+
+export interface CheckpointStart {
+  readonly revision: number;
+  /** All pairs of the range at `revision`, if they were listed. */
+  readonly kvs?: readonly KeyValue[];
+  /** The watch's start revision, if it is known before the store has reported any. */
+  readonly startRevision?: number | undefined;
+  /** Whether the watch filters events, so that the range can change without the checkpoint's knowledge. */
+  readonly isFiltered?: boolean;
+}
+
+export class Checkpoint implements WatchHistory {
+  readonly range: KeyRange;
+  readonly createdMs = performance.now();
+  readonly #client: Pick<EtcdClient, 'range'>;
+  readonly #isFiltered: boolean;
+  #revision: number;
+  #clusterId = 0n;
+  /** No key of the range was written after this revision, up to {@link revision}. */
+  #lastWrite: number;
+  /** The key that changed at `#lastWrite`; without a fingerprint if it was deleted. */
+  #witness: { readonly key: ByteString; readonly fingerprint: Fingerprint | undefined } | undefined;
+  #count: number | undefined;
+  /** Every key, for as long as the range is small. */
+  #all: Map<ByteString, Fingerprint> | undefined;
+
+  constructor(client: Pick<EtcdClient, 'range'>, range: KeyRange, start: CheckpointStart) {
+    const { revision, kvs, startRevision = 0, isFiltered } = start;
+    this.#client = client;
+    this.range = { key: range.key, range_end: range.range_end };
+    this.#isFiltered = isFiltered ?? false;
+    this.#revision = revision;
+    this.#lastWrite = Math.max(revision, startRevision - 1);
+    if (kvs === undefined) return;
+    let newest: KeyValue | undefined;
+    for (const kv of kvs) if (kv.mod_revision > (newest?.mod_revision ?? 0)) newest = kv;
+    this.#lastWrite = newest?.mod_revision ?? 0;
+    this.#witness = newest && { key: newest.key, fingerprint: takeFingerprint(newest) };
+    this.#count = kvs.length;
+    if (kvs.length <= COMPARED_KEYS_MAX) this.#all = new Map(kvs.map((kv) => [kv.key, takeFingerprint(kv)]));
+  }
+
+  /** All changes of the range up to this revision have been seen. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  record(revision: number, events: readonly WatchEvent[], header?: ResponseHeader): void {
+    // Until the first record, a watch without a list knows nothing about any revision.
+    if (this.#revision === 0) this.#lastWrite = Math.max(this.#lastWrite, revision);
+    this.#revision = Math.max(this.#revision, revision);
+    this.#clusterId ||= header?.cluster_id ?? 0n;
+    const last = events.at(-1);
+    if (last === undefined) return;
+    this.#lastWrite = last.kv.mod_revision;
+    this.#witness = { key: last.kv.key, fingerprint: isDeletion(last) ? undefined : takeFingerprint(last.kv) };
+    if (this.#count === undefined) return;
+    for (const event of events) {
+      const { key, version } = event.kv;
+      this.#count += isDeletion(event) ? -1 : Number(version === 1);
+      if (this.#count > COMPARED_KEYS_MAX) this.#all = undefined;
+      if (isDeletion(event)) this.#all?.delete(key);
+      else this.#all?.set(key, takeFingerprint(event.kv));
+    }
+  }
+
+  async findReset(signal: AbortSignal): Promise<number | undefined> {
+    if (this.#revision === 0) return undefined;
+    let header: ResponseHeader | undefined;
+    const read: Read = async (request) => {
+      const response = await this.#client.range(request, { signal });
+      ({ header } = response);
+      return response;
+    };
+    let isIntact = true;
+    try {
+      isIntact = await this.#compare(read);
+    } catch (error) {
+      if (!(error instanceof RosterError) || !(error.code === 'FutureRev' || error.code === 'Compacted')) throw error;
+      // Compacted history cannot be compared. The server then cancels the watch unless it can resume without a gap.
+      isIntact = error.code === 'Compacted';
+      await read({ key: this.range.key, count_only: true });
+    }
+    const isSameCluster = this.#clusterId === 0n || this.#clusterId === header?.cluster_id;
+    return isIntact && isSameCluster ? undefined : (header?.revision ?? 1);
+  }
+
+  /** A restore keeps a prefix of the history, so a matching change also vouches for all earlier ones. */
+  async #compare(read: Read): Promise<boolean> {
+    const revision = this.#revision;
+    const all = this.#all;
+    if (all !== undefined && sumBytes(all.values()) <= COMPARED_BYTES_MAX) {
+      const { kvs } = await read({ ...this.range, revision, limit: all.size + 1 });
+      return kvs.length === all.size && kvs.every((kv) => matches(kv, all.get(kv.key)));
+    }
+    if (!(await this.#hasWitness(read))) return false;
+    if (this.#lastWrite >= revision || this.#isFiltered) return true;
+    // Only a range that has been quiet since its last change needs this scan. It transfers at most one key.
+    const since = { revision, min_mod_revision: this.#lastWrite + 1, keys_only: true, limit: 1 };
+    const { kvs, count } = await read({ ...this.range, ...since });
+    return kvs.length === 0 && count === (this.#count ?? count);
+  }
+
+  async #hasWitness(read: Read): Promise<boolean> {
+    const revision = this.#isFiltered && this.#witness !== undefined ? this.#lastWrite : this.#revision;
+    if (this.#witness === undefined) {
+      // Fails if the store has not reached the revision.
+      await read({ key: this.range.key, revision, count_only: true });
+      return true;
+    }
+    const { key, fingerprint } = this.#witness;
+    const [found] = (await read({ key, revision })).kvs;
+    if (fingerprint !== undefined) return found !== undefined && matches(found, fingerprint);
+    if (found !== undefined) return false;
+    try {
+      // A key that one transaction both writes and deletes is rejected, so a deleted key existed a revision earlier.
+      return (await read({ key, revision: this.#lastWrite - 1, count_only: true })).count === 1;
+    } catch (error) {
+      if (error instanceof RosterError && error.code === 'Compacted') return true;
+      throw error;
+    }
+  }
+}
+
+type Read = (request: Partial<RangeRequest>) => Promise<RangeResponse>;
+
+const isDeletion = ({ type }: WatchEvent): boolean => type === EventType.values.DELETE;
+
+function takeFingerprint({ mod_revision, lease, value }: KeyValue): Fingerprint {
+  const hashed = value.length > HASHED_BYTES_MAX ? value.subarray(0, HASHED_BYTES_MAX) : value;
+  return { revision: mod_revision, lease, bytes: value.length, checksum: crc32(hashed) };
+}
+
+function matches(kv: KeyValue, seen: Fingerprint | undefined): boolean {
+  if (seen?.revision !== kv.mod_revision) return false;
+  const { lease, bytes, checksum } = takeFingerprint(kv);
+  // Of a pair that was listed without its value, only the revision is known for certain.
+  return seen.bytes === 0 || (lease === seen.lease && bytes === seen.bytes && checksum === seen.checksum);
+}
+
+function sumBytes(fingerprints: Iterable<Fingerprint>): number {
+  let sum = 0;
+  for (const { bytes } of fingerprints) sum += bytes;
+  return sum;
+}

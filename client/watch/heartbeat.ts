@@ -1,0 +1,127 @@
+/**
+ * Confirms that the watches of a stream miss nothing, because a silent stream looks the same as an idle store. One
+ * linearizable read per interval serves all watches: it needs a quorum and valid credentials, and returns the store's
+ * revision. If the stream has not reported that revision yet, it must answer a probe as well.
+ *
+ * Progress requests cannot do this job: etcd's gRPC proxy does not support them, and a server ignores them while any
+ * watch of the stream starts at a future revision.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { Backoff, sleep, within } from '../../lib/host/wait.ts';
+import type { CallOptions } from '../api.ts';
+import type { Watch } from './watch.ts';
+
+/** Leaves time to try another member. It grows with each failure, because a slow login counts toward it. */
+const READ_TIMEOUT_MS = 2_000;
+const READ_TIMEOUT_MS_MAX = 10_000;
+const PROBE_TIMEOUT_MS = 1_500;
+/** Lets the other watches of a reopened stream resume before the first heartbeat. */
+const RESUME_DELAY_MS = 100;
+
+export interface HeartbeatHost {
+  /** The watches that want confirmations and have been requested on the stream. */
+  monitored(): Watch[];
+  /** Resolves with the store's revision. The key does not have to exist. */
+  readRevision(key: ByteString, options: CallOptions): Promise<number>;
+  /** The highest revision that the stream has reported; 0 if it reports none. */
+  readonly revision: number;
+  readonly isAwaitingAnswer: boolean;
+  /** The number of responses so far. */
+  readonly responses: number;
+  /** Resolves when the stream has answered a request about `key`, or when `signal` fires. */
+  probe(key: ByteString, signal: AbortSignal): Promise<void>;
+  /** Replaces the stream. */
+  restart(reason: RosterError): void;
+}
+
+/** Runs for the life of one stream. */
+export class Heartbeat {
+  readonly #host: HeartbeatHost;
+  readonly #signal: AbortSignal;
+  readonly #backoff = new Backoff(100, 2_000);
+  #timer: NodeJS.Timeout | undefined;
+  #dueMs = Number.POSITIVE_INFINITY;
+  #isBeating = false;
+  #failures = 0;
+  /** The store's revision at the previous heartbeat, which any healthy member has reached by now. */
+  #previousRevision = 0;
+
+  constructor(host: HeartbeatHost, signal: AbortSignal) {
+    this.#host = host;
+    this.#signal = signal;
+    signal.addEventListener('abort', () => clearTimeout(this.#timer));
+  }
+
+  /** Must be called when a monitored watch is requested on the stream. */
+  add(watch: Watch): void {
+    this.#schedule(watch.isConfirmed ? watch.heartbeatIntervalMs : RESUME_DELAY_MS);
+  }
+
+  #schedule(delayMs: number): void {
+    const dueMs = performance.now() + delayMs;
+    if (this.#isBeating || this.#signal.aborted || dueMs >= this.#dueMs) return;
+    clearTimeout(this.#timer);
+    this.#dueMs = dueMs;
+    this.#timer = setTimeout(() => void this.#beat(), delayMs).unref();
+  }
+
+  async #beat(): Promise<void> {
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    const watches = this.#host.monitored();
+    const [first] = watches;
+    if (first === undefined) return;
+    this.#isBeating = true;
+    const previousRevision = this.#previousRevision;
+    const error = await this.#check(first.key);
+    this.#isBeating = false;
+    if (this.#signal.aborted) return;
+    // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
+    if (error?.status === GrpcStatus.PERMISSION_DENIED) first.end(error);
+    else if (error !== undefined) for (const watch of watches) watch.doubt(error);
+    else for (const watch of watches) watch.confirm(previousRevision);
+    this.#failures = error === undefined ? 0 : this.#failures + 1;
+    if (error === undefined) this.#backoff.reset();
+    if (error?.kind === 'unreachable') this.#schedule(this.#backoff.next());
+    for (const watch of this.#host.monitored()) this.#schedule(watch.heartbeatIntervalMs);
+  }
+
+  /** Resolves with the reason if the stream may be missing changes. */
+  async #check(key: ByteString): Promise<RosterError | undefined> {
+    const host = this.#host;
+    const reported = host.revision;
+    const timeoutMs = Math.min(READ_TIMEOUT_MS * Math.max(this.#failures, 1), READ_TIMEOUT_MS_MAX);
+    let revision: number;
+    try {
+      revision = await host.readRevision(key, { timeoutMs, signal: this.#signal });
+    } catch (error) {
+      if (error instanceof RosterError) return error;
+      throw error;
+    }
+    // A proxy keeps the stream open while the store behind it is replaced.
+    if (revision < reported) return this.#restart(`the store went back from revision ${reported} to ${revision}`);
+    const needsProbe = host.revision < revision || host.isAwaitingAnswer;
+    if (needsProbe && !(await this.#isResponsive(key))) return this.#restart('the watch stream is silent');
+    if (host.revision > 0 && host.revision < this.#previousRevision) {
+      return this.#restart(`the member that serves the watch is stuck at revision ${host.revision}`);
+    }
+    this.#previousRevision = revision;
+    return undefined;
+  }
+
+  /** Any response counts, because the answer to the probe may be queued behind many events. */
+  async #isResponsive(key: ByteString): Promise<boolean> {
+    const before = this.#host.responses;
+    await within(this.#signal, (until) => Promise.race([this.#host.probe(key, until), sleep(PROBE_TIMEOUT_MS, until)]));
+    // After a stall of this process, timers run before the sockets are read.
+    await nextTurn();
+    return this.#host.responses > before;
+  }
+
+  #restart(reason: string): RosterError {
+    const error = otherError(GrpcStatus.UNAVAILABLE, reason);
+    if (!this.#signal.aborted) this.#host.restart(error);
+    return error;
+  }
+}

@@ -1,0 +1,47 @@
+/** Reports the freshness of a command that runs for days: on standard error, and with `--listen` over HTTP. */
+import { FreshnessTracker } from '../client/mirror/freshness.ts';
+import { describeFreshness, formatFreshnessMetrics, reportHealth } from '../client/mirror/report.ts';
+import { messageOf } from '../lib/host/log.ts';
+import { parseListenAddress } from '../lib/http/address.ts';
+import { listenHttp } from '../lib/http/listener.ts';
+import { CommandError, type Context, Exit } from './context.ts';
+
+export const LISTEN_FLAG = ['--listen <address>', 'serve /health and /metrics, such as 127.0.0.1:9380'] as const;
+
+/** Runs `work` with a tracker for `reader`. `address` is the value of `--listen`. */
+export async function withMonitor(
+  context: Context,
+  reader: string,
+  address: string | undefined,
+  work: (tracker: FreshnessTracker) => Promise<void>,
+): Promise<void> {
+  const tracker = new FreshnessTracker((freshness) => context.warn(describeFreshness(reader, freshness)));
+  const listener = address === undefined ? undefined : await listen(address, reader, tracker);
+  try {
+    await work(tracker);
+  } finally {
+    tracker.close();
+    await listener?.close();
+  }
+}
+
+function listen(text: string, reader: string, tracker: FreshnessTracker): ReturnType<typeof listenHttp> {
+  const address = parseListenAddress(text);
+  if (address === undefined) {
+    throw new CommandError(`--listen: ${text} is not an address; use host:port or a socket path`, Exit.BAD_ARGUMENTS);
+  }
+  const listening = listenHttp((request, response) => {
+    const readers = { [reader]: tracker.freshness };
+    const { url = '' } = request;
+    const [path] = url.split('?');
+    const send = (status: number, type: string, body: string) => {
+      response.writeHead(status, { 'content-type': type }).end(body);
+    };
+    if (path === '/health') send(200, 'application/json', `${JSON.stringify(reportHealth(url, readers))}\n`);
+    else if (path === '/metrics') send(200, 'text/plain; version=0.0.4', formatFreshnessMetrics(readers));
+    else send(404, 'text/plain', 'not found; available are /health and /metrics\n');
+  }, address);
+  return listening.catch((error: unknown) => {
+    throw new CommandError(`--listen: ${messageOf(error)}`);
+  });
+}
