@@ -3,7 +3,7 @@
  * them, and gets the time at which each program has a new value.
  */
 import { connect, type RosterClient } from '../client/index.ts';
-import { CONFIGURATIONS_PREFIX } from '../model/releases/release.ts';
+import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
 
 /** Programs that start at the same time. */
 const STARTS_AT_ONCE = 50;

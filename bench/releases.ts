@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Client } from '../client/index.ts';
 import { run } from '../ctl/run.ts';
-import { PROGRAMS_PREFIX, readProgram } from '../model/releases/program.ts';
+import { type ApplicationReport, PROGRAMS_PREFIX } from '../model/releases/report.ts';
 import { Histogram } from './histogram.ts';
 import { cpuSecondsOf, memoryOf } from './proc.ts';
 import { type ClusterUnderTest, type ServerName, startServers } from './servers.ts';
@@ -114,8 +114,8 @@ class Fleet {
   async reported(release: number, count: number): Promise<void> {
     for (;;) {
       const { kvs } = await this.#client.getPrefix(PROGRAMS_PREFIX);
-      const records = kvs.map(({ value }) => readProgram(Buffer.from(value).toString()));
-      if (records.filter((record) => record?.runs[PREFIX] === release).length >= count) return;
+      const records = kvs.map(({ value }) => JSON.parse(Buffer.from(value).toString()) as ApplicationReport);
+      if (records.filter((record) => record.runs[PREFIX] === release).length >= count) return;
       await sleep(LOOK_MS * 4);
     }
   }

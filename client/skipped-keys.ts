@@ -34,6 +34,13 @@ export class SkippedKeys {
     for (const key of this.#reasons.keys()) if (!existing.has(key)) this.set(key, undefined);
   }
 
+  /** For readers that parse all their records each time. Reports the keys that are new. */
+  replace(keys: ReadonlySet<string>, reason: string): void {
+    this.retain(keys);
+    for (const key of keys) this.set(key, reason);
+    this.flush();
+  }
+
   /** Makes one report of all keys since the last call, so that a large list does not flood the log. */
   flush(): void {
     if (this.#unreported !== undefined) this.#report(this.#unreported);

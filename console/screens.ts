@@ -1,6 +1,6 @@
 /** The screens, in the order of the bar. */
 import type { ComponentType } from 'preact';
-import { CONFIGURATIONS_PREFIX } from '../model/releases/release-keys.ts';
+import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
 import type { Kind } from './fleet/problems.ts';
 import { isRoot, mayRead, readable } from './store/permissions.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { isOptionalString, isStringList, objectOf } from './json.ts';
-import { type Refusal, readParts } from './releases/program.ts';
+import { parseReleaseReport, type Rejection } from './releases/report.ts';
 
 /** Prefix of the published keys. Templates never see them. */
 export const PUBLISHED_PREFIX = '/_roster/renderers/';
@@ -67,7 +67,7 @@ export interface PublishedTemplate {
   /** The release of each configuration that the files show, by its prefix. Left out if none has releases. */
   readonly runs?: Readonly<Record<string, number>>;
   /** Releases that the files should show, but the template, a check or the reload has failed with them. */
-  readonly refuses?: Readonly<Record<string, Refusal>>;
+  readonly refuses?: Readonly<Record<string, Rejection>>;
 }
 
 const STATES: readonly unknown[] = ['ok', 'waiting', 'failed'];
@@ -99,7 +99,7 @@ export function readPublished(text: string): PublishedTemplate | undefined {
     [prefixes, reads].every(isStringList) &&
     [reloads, revision].every((value) => typeof value === 'number') &&
     TEXTS.every((name) => isOptionalString(fields[name])) &&
-    readParts(runs, refuses) !== undefined;
+    parseReleaseReport(runs, refuses) !== undefined;
   return isValid ? (fields as unknown as PublishedTemplate) : undefined;
 }
 
@@ -107,16 +107,6 @@ export function readPublished(text: string): PublishedTemplate | undefined {
 export function publishingNode(key: string): string {
   const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
   return decoded(node);
-}
-
-/** Who runs which releases, by the key and value of a published template. Undefined if it is no such record. */
-export function readRenderer(
-  key: string,
-  text: string,
-): (Required<Pick<PublishedTemplate, 'runs' | 'refuses'>> & { readonly node: string }) | undefined {
-  const { runs = {}, refuses = {} } = objectOf(text);
-  const parts = readParts(runs, refuses);
-  return parts && { node: publishingNode(key), ...parts };
 }
 
 function decoded(name: string): string {

@@ -8,6 +8,7 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 import { sleep, within } from '../../lib/host/wait.ts';
+import type { Instance } from '../../model/releases/canary.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
 import { type KeyRange, prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
@@ -15,9 +16,8 @@ import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { type RangeList, readConfirmed, waitForChange } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
-import type { Instance } from './canary.ts';
-import type { FollowedReleases } from './followed-releases.ts';
 import { type ConfigTree, isOption, mergeLayers } from './layers.ts';
+import type { ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
 
@@ -68,7 +68,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   #service: string | undefined;
   readonly #instance: Instance | undefined;
   /** Undefined if the program has not said who it is, or may not read releases. */
-  #releases: FollowedReleases | undefined;
+  #releases: ReleaseSubscription | undefined;
 
   constructor(client: KeyCalls, prefixes: string | readonly string[], options: ConfigOptions<T>) {
     checkConfig('config', options);
@@ -119,28 +119,28 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   /** Takes the values that this program should try before others, or else those for everyone. */
   async #use(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
-    const trial = await this.#releases?.trialOf(snapshot, signal);
+    const trial = await this.#releases?.loadCanary(snapshot, signal);
     const refusal = trial instanceof Error ? trial : trial && (await this.tried(trial));
     if (trial === undefined || refusal !== undefined) {
       await this.received(snapshot, () => this.#startEarlier(snapshot, signal));
     }
-    this.#releases?.tell(refusal, this.problem);
+    this.#releases?.report(refusal, this.problem);
   }
 
   /** Keys that somebody has broken must not keep a program from starting: releases have values that have worked. */
   async #startEarlier(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
-    for (const { state, runs } of (await this.#releases?.earlier(snapshot, signal)) ?? []) {
+    for (const { state, runs } of (await this.#releases?.loadFallbacks(snapshot, signal)) ?? []) {
       if ((await this.tried(state)) !== undefined) continue;
       this.#releases?.startedWith(runs);
       return;
     }
   }
 
-  async #followReleases(): Promise<FollowedReleases | undefined> {
+  async #followReleases(): Promise<ReleaseSubscription | undefined> {
     if (this.#instance === undefined) return undefined;
     // Most programs do not need it.
-    const { FollowedReleases } = await import('./followed-releases.ts');
-    return new FollowedReleases(this.#client, this.#prefixes, this.#instance);
+    const { ReleaseSubscription } = await import('./release-subscription.ts');
+    return new ReleaseSubscription(this.#client, this.#prefixes, this.#instance);
   }
 
   protected async interpret({ layers }: Snapshot): Promise<T> {

@@ -6,7 +6,7 @@ import type { EtcdClient } from '../../client/api.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Change, KeyTree } from './key-tree.ts';
-import type { FollowedReleases } from './releases.ts';
+import type { CanaryOverlay } from './releases.ts';
 
 /** Called synchronously after a change of the tree, with all keys that changed together. */
 export type ChangeListener = (changes: readonly Change[], revision: number) => void;
@@ -23,7 +23,7 @@ export interface KeySource {
   /** Why the keys may be out of date, in one sentence; undefined if they are not. */
   readonly trouble: string | undefined;
   /** The releases of the configurations among the keys, if this renderer takes part in their trials. */
-  readonly releases?: FollowedReleases | undefined;
+  readonly releases?: CanaryOverlay | undefined;
   onChange(listener: ChangeListener): void;
   /** Sets the scopes to load. Keys outside all scopes are dropped. */
   setScopes(scopes: Iterable<string>): void;

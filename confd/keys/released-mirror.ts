@@ -5,7 +5,7 @@ import { aborted, within } from '../../lib/host/wait.ts';
 import type { KeySource, OpenKeys } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror } from './mirror.ts';
-import { FollowedReleases } from './releases.ts';
+import { CanaryOverlay } from './releases.ts';
 
 /** `name`: of this host, by which trials choose it. */
 export const openReleasedKeys =
@@ -14,11 +14,11 @@ export const openReleasedKeys =
     new ReleasedMirror(client, log, { ...options, name });
 
 class ReleasedMirror extends Mirror implements KeySource {
-  readonly releases: FollowedReleases;
+  readonly releases: CanaryOverlay;
 
   constructor(client: EtcdClient, log: Logger, options: { watch: boolean; name: string }) {
     super(client, log, options);
-    this.releases = new FollowedReleases(client, this, options.name, log);
+    this.releases = new CanaryOverlay(client, this, options.name, log);
   }
 
   override setScopes(scopes: Iterable<string>): void {

@@ -1,28 +1,30 @@
 /**
- * The releases of the configurations that templates read. While one is tried on this renderer, its values are in the
- * place of the keys, until the trial ends or a template refuses them.
+ * Connects the renderer to model/releases. While this renderer is a canary, the release's values overlay the keys that
+ * templates see, until the canary ends or a template rejects them.
  */
 
 import type { EtcdClient } from '../../client/api.ts';
-import { takesPart } from '../../client/config/canary.ts';
 import { keyBytes, prefixRange } from '../../client/key.ts';
+import { ClientStore } from '../../client/model-store.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
+import {
+  type ByteString,
+  byteStringToUtf8,
+  fromByteString,
+  toByteString,
+  utf8ToByteString,
+} from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type KeyValue, RangeRequest } from '../../core/wire/messages.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
-import {
-  CANARY_NAME,
-  CONFIGURATIONS_PREFIX,
-  RELEASES_PREFIX,
-  readCanary,
-  readConfiguration,
-  readRelease,
-} from '../../model/releases/release.ts';
-import { valuesByKey } from '../../model/releases/released-values.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
+import { type Assignment, assignRelease, loadRelease } from '../../model/releases/assignment.ts';
+import type { Instance } from '../../model/releases/canary.ts';
+import { CANARY_NAME } from '../../model/releases/key-layout.ts';
+import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
+import { parseState } from '../../model/releases/state.ts';
 import { inScope } from './scope.ts';
 import type { Values } from './stored-keys.ts';
 
@@ -31,22 +33,15 @@ const RETRY_MAX_MS = 60_000;
 /** Limit on the watches. With more, one for the records of all configurations is cheaper. */
 const RANGES_MAX = 20;
 
-export interface FollowedRelease {
-  /** The prefix of the configuration, with a slash at its end. */
+export interface RendererAssignment extends Assignment {
+  /** With a trailing slash. */
   readonly prefix: string;
-  /** The one that everyone runs. */
-  readonly release: number;
-  readonly trial: Trial | undefined;
+  /** Why this renderer rejected the canary and returned to the keys. */
+  readonly canaryError?: string;
 }
 
-interface Trial {
-  readonly release: number;
-  /** Why this renderer cannot use it, and has the keys again. */
-  readonly refusal: string | undefined;
-}
-
-interface State extends FollowedRelease {
-  /** The records of the configuration that it comes from. */
+interface State extends RendererAssignment {
+  /** The records that the assignment was derived from. A rejected canary is retried when they change. */
   readonly source: string;
 }
 
@@ -56,19 +51,19 @@ export interface ReplaceableKeys {
   replace(prefix: string, values: Values | undefined): void;
 }
 
-export class FollowedReleases {
+export class CanaryOverlay {
   readonly #client: EtcdClient;
   readonly #keys: ReplaceableKeys;
-  /** Trials choose by the name of the host, so that all of its files show the same release. */
-  readonly #instance: { readonly name: string; readonly labels: Readonly<Record<string, string>> };
+  /** Named after the node, so that all its files show the same release. */
+  readonly #instance: Instance;
   readonly #log: Logger;
   readonly #stopped = new AbortController();
   readonly #listeners = new Set<() => void>();
   readonly #states = new Map<string, State>();
-  /** Below {@link CONFIGURATIONS_PREFIX}. */
-  #records = new Map<string, string>();
+  /** By key relative to {@link CONFIGURATIONS_PREFIX}. */
+  #records = new Map<string, ByteString>();
   readonly #skipped = new SkippedKeys(({ key, count }) => {
-    this.#log.warn({ key: CONFIGURATIONS_PREFIX + key, count }, 'invalid release record skipped');
+    this.#log.warn({ key: byteStringToUtf8(key), count }, 'invalid release record skipped');
   });
   #scopes: readonly string[] = [];
   #running: Promise<void> | undefined;
@@ -77,7 +72,7 @@ export class FollowedReleases {
   #isKnown = false;
   #tellKnown = () => {};
   #toldRefused = false;
-  /** Resolves when it is known what to try, or that the store does not tell it. */
+  /** Resolves once the assignments are known, or the store has denied access to them. */
   readonly known: Promise<void>;
 
   constructor(client: EtcdClient, keys: ReplaceableKeys, name: string, log: Logger) {
@@ -97,7 +92,7 @@ export class FollowedReleases {
     return this.#isKnown;
   }
 
-  get states(): readonly FollowedRelease[] {
+  get assignments(): readonly RendererAssignment[] {
     return [...this.#states.values()];
   }
 
@@ -112,15 +107,14 @@ export class FollowedReleases {
     this.#running ??= this.#run();
   }
 
-  /** Shows the keys again instead of the release that is tried. */
-  refuse(prefix: string, why: string): void {
+  /** Returns to the keys if this renderer is running the canary of `prefix`. */
+  rejectCanary(prefix: string, why: string): void {
     const state = this.#states.get(prefix);
-    if (state?.trial === undefined || state.trial.refusal !== undefined) return;
-    const { release } = state.trial;
-    this.#states.set(prefix, { ...state, trial: { release, refusal: why } });
-    this.#log.warn({ prefix, release, why }, 'the release cannot be used here; using the keys again');
+    if (state === undefined || !isOverlaid(state)) return;
+    this.#states.set(prefix, { ...state, canaryError: why });
+    this.#log.warn({ prefix, release: state.canary, why }, 'canary release rejected; using the keys');
     this.#keys.replace(prefix, undefined);
-    this.#tell();
+    this.#notify();
   }
 
   async close(): Promise<void> {
@@ -129,7 +123,7 @@ export class FollowedReleases {
     await this.#running;
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of this.#listeners) listener();
   }
 
@@ -182,60 +176,56 @@ export class FollowedReleases {
 
   /** Brings what templates see to the state of the records at `revision`. */
   async #settle(revision: number, signal: AbortSignal): Promise<void> {
-    const wanted = this.#wanted();
+    const wanted = this.#assign();
     const changed = [...wanted.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
-    for (const state of changed) if (state.trial !== undefined) await this.#begin(state, state.trial.release, signal);
+    for (const state of changed) if (state.canary !== undefined) await this.#begin(state, state.canary, signal);
     this.#tellKnown();
     const gone = [...this.#states.keys()].filter((prefix) => !wanted.has(prefix));
-    const others = changed.filter(({ trial }) => trial === undefined);
+    const others = changed.filter(({ canary }) => canary === undefined);
     if (others.length + gone.length > 0) {
-      // The keys of a release for everyone may arrive later than its number.
+      // The keys of a stable release may arrive later than its number.
       await this.#keys.reach(revision, signal);
       for (const prefix of [...gone, ...others.map((state) => state.prefix)]) this.#end(prefix);
       for (const state of others) this.#states.set(state.prefix, state);
     }
-    if (changed.length + gone.length > 0) this.#tell();
+    if (changed.length + gone.length > 0) this.#notify();
   }
 
   async #begin(state: State, release: number, signal: AbortSignal): Promise<void> {
     const { prefix } = state;
-    const values = await this.#valuesOf(prefix, release, signal);
-    if (typeof values === 'string') {
-      this.#log.warn({ prefix, release, why: values }, 'cannot read the canary release; using the keys');
+    const loaded = await loadRelease(new ClientStore(this.#client, { signal }), utf8ToByteString(prefix), release);
+    if (loaded.kind === 'unreadable') {
+      this.#log.warn({ prefix, release, why: loaded.why }, 'cannot read the canary release; using the keys');
       this.#end(prefix);
-      this.#states.set(prefix, { ...state, trial: { release, refusal: values } });
+      this.#states.set(prefix, { ...state, canaryError: loaded.why });
       return;
     }
     this.#states.set(prefix, state);
-    this.#log.info({ prefix, release }, 'trying a release');
-    this.#keys.replace(prefix, values);
+    this.#log.info({ prefix, release }, 'running a canary release');
+    const values = Array.from(loaded.values, ([key, value]) => {
+      return [byteStringToUtf8(key), valueText(fromByteString(value))] as const;
+    });
+    this.#keys.replace(prefix, new Map(values));
   }
 
   #end(prefix: string): void {
-    const trial = this.#states.get(prefix)?.trial;
+    const state = this.#states.get(prefix);
     this.#states.delete(prefix);
-    if (trial !== undefined && trial.refusal === undefined) this.#keys.replace(prefix, undefined);
+    if (state !== undefined && isOverlaid(state)) this.#keys.replace(prefix, undefined);
   }
 
-  #wanted(): Map<string, State> {
+  #assign(): Map<string, State> {
     const states = new Map<string, State>();
-    for (const [prefix, text] of this.#records) {
+    const invalid = new Set<ByteString>();
+    for (const [prefix, record] of this.#records) {
       if (!prefix.endsWith('/') || !this.#isRead(prefix)) continue;
-      const record = readConfiguration(text);
-      this.#skipped.set(prefix, record === undefined ? 'not a release record' : undefined);
-      if (record === undefined) continue;
-      const canaryText = this.#records.get(prefix + CANARY_NAME) ?? '';
-      const canary = readCanary(canaryText);
-      this.#skipped.set(
-        prefix + CANARY_NAME,
-        canaryText !== '' && canary === undefined ? 'not a canary record' : undefined,
-      );
-      const isTried = canary !== undefined && takesPart(canary, prefix, this.#instance);
-      const trial = isTried ? { release: canary.release, refusal: undefined } : undefined;
-      states.set(prefix, { prefix, release: record.release, trial, source: `${text}${isTried ? canaryText : ''}` });
+      const canary = this.#records.get(prefix + CANARY_NAME);
+      const { state, invalidKeys } = parseState(utf8ToByteString(prefix), record, canary);
+      for (const key of invalidKeys) invalid.add(key);
+      const assignment = assignRelease(state, this.#instance);
+      states.set(prefix, { ...assignment, prefix, source: assignment.canary === undefined ? record : record + canary });
     }
-    this.#skipped.retain(this.#records);
-    this.#skipped.flush();
+    this.#skipped.replace(invalid, 'not a valid release record');
     return states;
   }
 
@@ -243,21 +233,9 @@ export class FollowedReleases {
     const path = prefix.slice(0, -1);
     return this.#scopes.some((scope) => inScope(scope, path) || inScope(path, scope));
   }
-
-  /** The values by key, or why they cannot be read. */
-  async #valuesOf(prefix: string, release: number, signal: AbortSignal): Promise<Values | string> {
-    try {
-      const pair = await this.#client.get(`${RELEASES_PREFIX}${prefix}${release}`, { signal });
-      const record = pair && readRelease(textOf(pair));
-      if (record === undefined) return `release ${release} is missing or damaged`;
-      const pairs = [...valuesByKey(record, utf8ToByteString(prefix))];
-      return new Map(pairs.map(([key, value]) => [byteStringToUtf8(key), valueText(fromByteString(value))]));
-    } catch (error) {
-      if (error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED) return error.message;
-      throw error;
-    }
-  }
 }
+
+const isOverlaid = ({ canary, canaryError }: State): boolean => canary !== undefined && canaryError === undefined;
 
 interface RecordRange {
   readonly key: ByteString;
@@ -282,4 +260,4 @@ function recordRanges(scopes: readonly string[]): RecordRange[] {
 }
 
 const nameOf = (key: ByteString): string => byteStringToUtf8(key).slice(CONFIGURATIONS_PREFIX.length);
-const textOf = ({ value }: Pick<KeyValue, 'value'>): string => Buffer.from(value).toString();
+const textOf = ({ value }: Pick<KeyValue, 'value'>): ByteString => toByteString(value);

@@ -1,71 +1,69 @@
-/** Which releases each template runs, for `--publish`, and the way back if it cannot use one that is tried. */
-import { REFUSAL_TEXT_MAX, type Refusal } from '../../model/releases/program.ts';
+/** Reports which releases each template runs, for `--publish`, and rejects a canary that a template cannot use. */
+import { describeOutcome } from '../../model/releases/assignment.ts';
+import type { Rejection, ReleaseReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
-import type { FollowedRelease, FollowedReleases } from '../keys/releases.ts';
+import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 
-type Told = Required<Pick<PublishedTemplate, 'runs' | 'refuses'>>;
-
-/** `pending`: a change is under way. `failed`: the files are not those of the present keys. */
+/** `pending`: a change is in progress. `failed`: the files do not match the current keys. */
 export type Progress = 'pending' | 'failed' | 'done';
 
-/** Limit on the configurations that are told of one template. */
-const TOLD_MAX = 100;
+/** Limit on the configurations in one template's report. */
+const REPORTED_MAX = 100;
 
 export class ReleaseReports {
-  readonly #releases: Pick<FollowedReleases, 'states' | 'refuse'>;
-  /** By the name of the template. */
-  readonly #told = new Map<string, Told>();
+  readonly #overlay: CanaryOverlay;
+  /** By resource name. */
+  readonly #reports = new Map<string, ReleaseReport>();
 
-  constructor(releases: Pick<FollowedReleases, 'states' | 'refuse'>) {
-    this.#releases = releases;
+  constructor(overlay: CanaryOverlay) {
+    this.#overlay = overlay;
   }
 
-  /** Ends the trials that `template` cannot use. */
+  /** Rejects the canaries that a failed template reads. */
   judge(template: PublishedTemplate, progress: Progress): void {
     if (progress !== 'failed' || template.error === undefined) return;
-    for (const { prefix, trial } of this.#readBy(template)) {
-      if (trial !== undefined) this.#releases.refuse(prefix, `${template.resource}: ${template.error}`);
+    for (const { prefix } of this.#findAssignments(template)) {
+      this.#overlay.rejectCanary(prefix, `${template.resource}: ${template.error}`);
     }
   }
 
-  /** Adds the fields about releases. While a change is under way, they stay as they were. */
+  /** Adds the release fields, which keep their values while a change is in progress. */
   describe(template: PublishedTemplate, progress: Progress): PublishedTemplate {
     const { resource } = template;
-    const before = this.#told.get(resource) ?? { runs: {}, refuses: {} };
-    const told = progress === 'pending' ? before : this.#tell(template, progress, before);
-    this.#told.set(resource, told);
+    const before = this.#reports.get(resource) ?? { runs: {}, refuses: {} };
+    const report = progress === 'pending' ? before : this.#buildReport(template, progress, before);
+    this.#reports.set(resource, report);
     return {
       ...template,
-      ...(Object.keys(told.runs).length > 0 && { runs: told.runs }),
-      ...(Object.keys(told.refuses).length > 0 && { refuses: told.refuses }),
+      ...(Object.keys(report.runs).length > 0 && { runs: report.runs }),
+      ...(Object.keys(report.refuses).length > 0 && { refuses: report.refuses }),
     };
   }
 
-  #tell(template: PublishedTemplate, progress: Progress, before: Told): Told {
+  #buildReport(template: PublishedTemplate, progress: Progress, before: ReleaseReport): ReleaseReport {
     const runs: Record<string, number> = {};
-    const refuses: Record<string, Refusal> = {};
-    for (const { prefix, release, trial } of this.#readBy(template)) {
-      const isTried = trial !== undefined && trial.refusal === undefined;
-      const now = progress === 'done' ? (isTried ? trial.release : release) : before.runs[prefix];
-      if (now !== undefined) runs[prefix] = now;
-      const why = trial?.refusal ?? (progress === 'failed' ? template.error : undefined);
-      if (why === undefined) continue;
-      const refused = trial?.release ?? release;
-      // The text of an error can differ between attempts.
+    const refuses: Record<string, Rejection> = {};
+    const error = progress === 'failed' ? template.error : undefined;
+    for (const assignment of this.#findAssignments(template)) {
+      const { prefix, canaryError } = assignment;
+      const { runs: active, rejection } = describeOutcome(assignment, { canaryError, error });
+      const release = progress === 'done' ? active : before.runs[prefix];
+      if (release !== undefined) runs[prefix] = release;
+      if (rejection === undefined) continue;
+      // The error text can differ between attempts.
       const earlier = before.refuses[prefix];
-      refuses[prefix] =
-        earlier?.release === refused ? earlier : { release: refused, why: why.slice(0, REFUSAL_TEXT_MAX) };
+      refuses[prefix] = earlier?.release === rejection.release ? earlier : rejection;
     }
     return { runs, refuses };
   }
 
-  /** Those with a key that the template has read, or can read if it has not been rendered yet. */
-  #readBy({ reads, prefixes }: PublishedTemplate): FollowedRelease[] {
-    const folders = prefixes.map((prefix) => (prefix.endsWith('/') ? prefix : `${prefix}/`));
-    return this.#releases.states
-      .filter(({ prefix }) => (reads ?? folders).some((read) => read.startsWith(prefix) || isAround(read, prefix)))
-      .slice(0, TOLD_MAX);
+  /** The configurations that the template has read, or can read if it has not been rendered yet. */
+  #findAssignments({ reads, prefixes }: PublishedTemplate): RendererAssignment[] {
+    const paths = reads ?? prefixes.map((prefix) => (prefix.endsWith('/') ? prefix : `${prefix}/`));
+    return this.#overlay.assignments
+      .filter(({ prefix }) => paths.some((path) => path.startsWith(prefix) || isAncestor(path, prefix)))
+      .slice(0, REPORTED_MAX);
   }
 }
 
-const isAround = (folder: string, prefix: string): boolean => folder.endsWith('/') && prefix.startsWith(folder);
+const isAncestor = (path: string, prefix: string): boolean => path.endsWith('/') && prefix.startsWith(path);

@@ -232,8 +232,8 @@ export class Renderer {
 
   /** Called when a change has been completed or has failed. */
   #settled(): void {
-    const isTrying = this.#mirror?.releases?.states.some(({ trial }) => trial !== undefined);
-    if (isTrying) for (const [template, progress] of this.#eachTemplate()) this.#reports?.judge(template, progress);
+    const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
+    if (isCanary) for (const [template, progress] of this.#eachTemplate()) this.#reports?.judge(template, progress);
     this.#publish();
   }
 

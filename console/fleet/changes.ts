@@ -5,7 +5,7 @@
 import { computed, signal } from '@preact/signals';
 import { isAgent } from '../../model/authors.ts';
 import { isReport } from '../../model/prefixes.ts';
-import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/release-keys.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { revision, watch } from '../store/live.ts';

@@ -5,7 +5,7 @@ import { type Commands, quoted, rosterctl } from '../store/commands.ts';
 /** The other languages have no command for it. */
 export const ONLY_ROSTERCTL = ['rosterctl'] as const;
 
-/** `release`: an earlier one, or the one on trial; undefined: the keys as they are. */
+/** `release`: an earlier one, or the canary; undefined: the keys as they are. */
 export function publishCommands(prefix: Bytes, release: number | undefined, message = '', force = false): Commands {
   const place = release === undefined ? prefix : `${prefix}@${release}`;
   const reason = message === '' ? [] : ['-m', quoted(fromText(message))];

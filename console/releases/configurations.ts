@@ -1,86 +1,79 @@
-/** The configurations with releases, and which release each program runs, as the store has them now. */
+/** The release state and the subscribers of every configuration, kept current by watches. */
 import { computed } from '@preact/signals';
-import { PROGRAMS_PREFIX, type Refusal, readProgram } from '../../model/releases/program.ts';
-import { canaryKey } from '../../model/releases/publication.ts';
+import type { ReleaseStatus } from '../../model/releases/reader.ts';
+import { canaryKey, configurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
+import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
+import { PROGRAMS_PREFIX } from '../../model/releases/report.ts';
+import { parseState, type ReleasedState, type ReleaseState } from '../../model/releases/state.ts';
 import {
-  type CanaryRecord,
-  CONFIGURATIONS_PREFIX,
-  type ConfigurationRecord,
-  readCanary,
-  readConfiguration,
-} from '../../model/releases/release.ts';
-import { type Bytes, toText } from '../store/bytes.ts';
+  type InstanceReport,
+  listSubscribers,
+  parseReport,
+  type Subscriber,
+} from '../../model/releases/subscribers.ts';
+import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
+import type { Bytes } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
 import { mayRead } from '../store/permissions.ts';
 import { shared } from '../store/shared.ts';
+import { followTemplates, mirror as templatesMirror } from '../store/templates.ts';
 
-/** Pairs that one request reads. */
+/** Pairs per request. */
 const PAGE = 1000;
 
 export const configurationsMirror = new Mirror(PAGE);
-export const programsMirror = new Mirror(PAGE);
-
-export const mayReadReleases = (): boolean => mayRead(CONFIGURATIONS_PREFIX);
+export const applicationsMirror = new Mirror(PAGE);
 
 export const followConfigurations = shared(() =>
-  mayReadReleases() ? configurationsMirror.follow([CONFIGURATIONS_PREFIX]) : () => {},
-);
-/** Without the permission, nobody is known to run anything. */
-export const followPrograms = shared(() =>
-  mayRead(PROGRAMS_PREFIX) ? programsMirror.follow([PROGRAMS_PREFIX]) : () => {},
+  mayRead(CONFIGURATIONS_PREFIX) ? configurationsMirror.follow([CONFIGURATIONS_PREFIX]) : () => {},
 );
 
-export interface Released {
-  readonly prefix: Bytes;
-  readonly record: ConfigurationRecord;
-  /** Set while a release is tried on some programs. */
-  readonly canary: CanaryRecord | undefined;
-}
-
-/** In the order of their prefixes. */
-export const configurations = computed((): readonly Released[] => {
-  const { value: pairs } = configurationsMirror.pairs;
-  return [...pairs.values()]
-    .flatMap(({ key, value }) => {
-      const record = key.endsWith('/') ? readConfiguration(toText(value) ?? '') : undefined;
-      if (record === undefined) return [];
-      const prefix = key.slice(CONFIGURATIONS_PREFIX.length);
-      return [{ prefix, record, canary: readCanary(toText(pairs.get(canaryKey(prefix))?.value ?? '') ?? '') }];
-    })
-    .sort((a, b) => (a.prefix < b.prefix ? -1 : 1));
+/** Reports that the user may not read are left out. */
+export const followReports = shared(() => {
+  const stopApplications = mayRead(PROGRAMS_PREFIX) ? applicationsMirror.follow([PROGRAMS_PREFIX]) : undefined;
+  const stopRenderers = mayRead(PUBLISHED_PREFIX) ? followTemplates() : undefined;
+  return () => {
+    stopApplications?.();
+    stopRenderers?.();
+  };
 });
 
-/** The configuration that a key is an option of. */
-export const configurationWith = (key: Bytes): Released | undefined =>
-  configurations.value.find(({ prefix }) => key.startsWith(prefix));
+/** Sorted by prefix. A configuration with an invalid record is listed as unreleased; see {@link resolveState}. */
+export const configurations = computed((): readonly ReleaseState[] => {
+  const { value: pairs } = configurationsMirror.pairs;
+  return listPrefixes(pairs.keys())
+    .sort()
+    .map(
+      (prefix) =>
+        parseState(prefix, pairs.get(configurationKey(prefix))?.value, pairs.get(canaryKey(prefix))?.value).state,
+    );
+});
 
-export interface Program {
-  readonly name: string;
-  readonly labels: Readonly<Record<string, string>>;
-  /** The release that it runs; 0: none. */
-  readonly runs: number;
-  readonly refuses: Refusal | undefined;
-  /** Its report, which tells since when. */
-  readonly pair: Pair;
+/** The watched state, unless `status` found the records damaged and rebuilt them. */
+export function resolveState(prefix: Bytes, status: ReleaseStatus | undefined): ReleaseState {
+  if (status?.isDamaged) return status;
+  return configurations.value.find((state) => state.prefix === prefix) ?? { kind: 'unreleased', prefix };
 }
 
+/** The configuration that contains `key`. */
+export function findConfiguration(key: Bytes): ReleasedState | undefined {
+  return configurations.value
+    .filter((state) => state.kind !== 'unreleased')
+    .find(({ prefix }) => key.startsWith(prefix));
+}
+
+/** A renderer's report can include its output, so a change parses only that report again. */
+const parsed = new WeakMap<Pair, InstanceReport | undefined>();
+
 const reports = computed(() =>
-  [...programsMirror.pairs.value.values()].flatMap((pair) => {
-    const record = readProgram(toText(pair.value) ?? '');
-    return record === undefined ? [] : [{ pair, record }];
+  [...applicationsMirror.pairs.value.values(), ...templatesMirror.pairs.value.values()].flatMap((pair) => {
+    if (!parsed.has(pair)) parsed.set(pair, parseReport(pair));
+    return parsed.get(pair) ?? [];
   }),
 );
 
-/** Those that follow the configuration, by name. */
-export function programsOf(prefix: Bytes): readonly Program[] {
-  const name = toText(prefix) ?? '';
-  return reports.value
-    .flatMap(({ pair, record: { runs, refuses, labels } }) => {
-      const [release, refusal] = [runs[name], refuses[name]];
-      if (release === undefined && refusal === undefined) return [];
-      const own = toText(pair.key.slice(PROGRAMS_PREFIX.length)) ?? pair.key;
-      return [{ name: own, labels, runs: release ?? 0, refuses: refusal, pair }];
-    })
-    .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+/** In natural order: web-2 before web-10. */
+export function findSubscribers(state: ReleaseState): Subscriber[] {
+  return listSubscribers(state, reports.value).sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
 }

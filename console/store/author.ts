@@ -18,7 +18,7 @@ interface WireAuthor {
 }
 
 /** The authors of at most 1,000 pairs, in their order; undefined where the store does not know. */
-export async function authorsOf(pairs: readonly Pair[]): Promise<(Author | undefined)[]> {
+export async function authorsOf(pairs: readonly Pick<Pair, 'key' | 'modRevision'>[]): Promise<(Author | undefined)[]> {
   const changes = pairs.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
   const { authors = [] } = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', { changes });
   return pairs.map((_, i) => {

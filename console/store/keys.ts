@@ -63,13 +63,14 @@ export interface ReadAllOptions {
   readonly local?: boolean;
   /** The revision to read at; absent: the present one. */
   readonly at?: number;
+  readonly keysOnly?: boolean;
 }
 
 /** Reads all pairs below a prefix at one revision, in pages of `limit`. */
 export async function readAll(
   prefix: Bytes,
   limit: number,
-  { onRead, local, at: wanted = 0 }: ReadAllOptions = {},
+  { onRead, local, at: wanted = 0, keysOnly = false }: ReadAllOptions = {},
 ): Promise<Range> {
   const pairs: Pair[] = [];
   let revision = wanted;
@@ -77,7 +78,7 @@ export async function readAll(
     const last = pairs.at(-1);
     const from = last === undefined ? {} : { key: btoa(`${last.key}\0`) };
     const at = { limit: String(limit), revision: String(revision), serializable: local === true };
-    const page = await readPrefix(prefix, { ...from, ...at });
+    const page = await readPrefix(prefix, { ...from, ...at, keys_only: keysOnly });
     revision ||= page.revision;
     for (const pair of page.pairs) pairs.push(pair);
     more = page.pairs.length < page.count;

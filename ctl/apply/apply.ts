@@ -5,8 +5,10 @@
 import type { Command } from 'commander';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
-import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { toEntry } from '../../client/model-store.ts';
+import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { APPLY_PREFIX } from '../../model/prefixes.ts';
+import { EMPTY_PLAN, findDrift, needsRelease } from '../../model/releases/plan.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
@@ -21,12 +23,12 @@ import { showConflicts } from './conflicts.ts';
 import { type Decision, decide } from './decide.ts';
 import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
 import { Ownership } from './ownership.ts';
-import { nameOf, publishRelease } from '../releases/publication.ts';
-import { showOutcome } from '../releases/publish-report.ts';
-import { publishAgain, startTrial } from '../releases/publishing.ts';
-import { driftOf, situationOf } from '../releases/release-plan.ts';
+import { autoPromote, checkAutoPromote } from '../releases/auto-promote.ts';
+import { rethrowForUser } from '../releases/errors.ts';
+import { showOutcome } from '../releases/outcome.ts';
+import { getAuthor, publishDraft } from '../releases/publish.ts';
+import { loadConfiguration } from '../releases/releases.ts';
 import { refuseMisfits } from '../schema/schema-check.ts';
-import { holdCanary, withoutCanary } from '../releases/canary.ts';
 
 interface ApplyFlags extends FolderFlags, ShowFlags {
   prefix: string;
@@ -79,7 +81,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   if (flags.name === '' || flags.name.includes('/')) {
     throw new CommandError('--name is a word without slashes', Exit.BAD_ARGUMENTS);
   }
-  checkTrial(context, flags);
+  checkCanaryFlags(context, flags);
   const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
   const wanted = await readFolder(args[0]!, prefix, flags);
   const reserved = wanted.find(({ key }) => key.startsWith(APPLY_PREFIX));
@@ -131,11 +133,11 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   await recordWriter.finish();
 }
 
-function checkTrial({ globals }: Context, { canary, everyoneAfter }: ApplyFlags): void {
-  if (canary !== undefined && globals.message === '') {
+function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
+  if (flags.canary !== undefined && globals.message === '') {
     throw new CommandError('--canary tries a release, which needs a reason: -m TEXT', Exit.BAD_ARGUMENTS);
   }
-  if (everyoneAfter !== undefined && canary === undefined) throw withoutCanary();
+  checkAutoPromote(flags);
 }
 
 /** Makes the changes as a release: with a reason, `apply` publishes. */
@@ -145,34 +147,27 @@ async function release(
   changes: readonly Change[],
   flags: ApplyFlags,
 ): Promise<void> {
-  const situation = await situationOf(context, prefix);
-  const { configuration, pairs, current, isDamaged } = situation;
-  if (current !== undefined && !isDamaged && changes.length + driftOf(situation).length === 0) {
+  const configuration = await loadConfiguration(context, prefix);
+  const planned = changes.map(({ key, before, after }) => {
+    return { key, before: before && toEntry(before), value: after && toByteString(after.value), lease: after?.lease };
+  });
+  if (!needsRelease(configuration, { changes: planned, conflicts: [], drift: findDrift(configuration) })) {
     context.print('Nothing to change.');
     return;
   }
   const { name: applied, canary, everyoneAfter } = flags;
-  const { message } = context.globals;
-  const draft = { configuration, pairs, changes, message, by: nameOf(context), again: undefined, applied };
-  if (canary === undefined) {
-    const number = await publishRelease(context, draft);
-    if (number === undefined) throw overtaken(prefix);
-    context.print(`Release ${number} of ${shownKey(prefix)}: for everyone.`);
-    return;
-  }
-  const begin = async (lease: bigint): Promise<number> => {
+  const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied };
+  const start = async (lease: bigint): Promise<number> => {
     // The plan has been shown.
-    const plan = { changes: [], conflicts: [], drifted: [] };
-    const outcome = await startTrial(context, draft, plan, { canary, lease });
+    const options = { plan: EMPTY_PLAN, canary, lease };
+    const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
     if (outcome === undefined) throw overtaken(prefix);
-    showOutcome(context, prefix, outcome, flags);
+    if (canary === undefined) context.print(`Release ${outcome.release} of ${shownKey(prefix)}: for everyone.`);
+    else showOutcome(context, prefix, outcome, flags);
     return outcome.release;
   };
-  if (everyoneAfter === undefined) await begin(0n);
-  else {
-    const end = (number: number) => publishAgain(context, prefix, number);
-    await holdCanary(context, prefix, everyoneAfter, { begin, end });
-  }
+  if (everyoneAfter === undefined) await start(0n);
+  else await autoPromote(context, prefix, everyoneAfter, start);
 }
 
 function overtaken(prefix: ByteString): CommandError {

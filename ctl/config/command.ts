@@ -17,7 +17,7 @@ import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';
-import { addPublishCommand } from '../releases/publish.ts';
+import { addPublishCommand } from '../releases/publish-command.ts';
 import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
 import { addSchemaCommand } from '../schema/schema.ts';
 import { addSealCommand } from './seal.ts';

@@ -5,7 +5,7 @@ import { type PastChange, pastChanges } from '../../client/history/past-changes.
 import { prefixRange } from '../../client/key.ts';
 import { toBase64 } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
-import { printReleases } from '../releases/release-history.ts';
+import { printReleases } from '../releases/history.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { takesBytes } from '../input.ts';

@@ -1,26 +1,27 @@
 /** The options of `config publish`: NAME=VALUE, --delete NAME, or names to copy with --from. */
 import type { ByteString } from '../../core/util/bytes.ts';
-import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
+import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
+import { type Edits, getCurrentValues } from '../../model/releases/plan.ts';
+import { decodeValues } from '../../model/releases/values.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { shownKey } from '../state/change-text.ts';
-import { configurationOf, type Place, pairsIn, pairsOf, placeOf, releaseOf } from './releases.ts';
+import { rethrowForUser } from './errors.ts';
+import { openReader, type Place, parsePlace, requireRelease } from './releases.ts';
 
 export interface EditFlags {
   delete: string[];
   from?: string;
 }
 
-export type Edits = ReadonlyMap<ByteString, Uint8Array | undefined>;
-
 /** The options that a command line changes: keys with their new value, or undefined to delete them. */
-export async function editsOf(
+export async function readEdits(
   context: Context,
   prefix: ByteString,
   args: readonly string[],
   { delete: deleted, from }: EditFlags,
 ): Promise<Edits> {
-  const values = new Map<ByteString, Uint8Array | undefined>();
-  const add = (option: string, value: Uint8Array | undefined) => {
+  const values = new Map<ByteString, ByteString | undefined>();
+  const add = (option: string, value: ByteString | undefined) => {
     const key = prefix + textToByteString(option);
     if (option === '') throw new CommandError('an option has no name', Exit.BAD_ARGUMENTS);
     if (option.startsWith('/')) {
@@ -31,33 +32,33 @@ export async function editsOf(
   };
   for (const option of deleted) add(option, undefined);
   if (from !== undefined) {
-    for (const [option, value] of await copied(context, placeOf(from), args)) add(option, value);
+    for (const [option, value] of await copyOptions(context, parsePlace(from), args)) add(option, value);
     return values;
   }
   for (const argument of args) {
     const at = argument.indexOf('=');
     if (at < 0) throw new CommandError(`${argument}: expected NAME=VALUE`, Exit.BAD_ARGUMENTS);
-    add(argument.slice(0, at), textToBytes(argument.slice(at + 1)));
+    add(argument.slice(0, at), textToByteString(argument.slice(at + 1)));
   }
   return values;
 }
 
 /** The options of another configuration with these names. Each must match something. */
-async function copied(
+async function copyOptions(
   context: Context,
   place: Place,
   names: readonly string[],
-): Promise<ReadonlyMap<string, Uint8Array>> {
+): Promise<ReadonlyMap<string, ByteString>> {
   if (names.length === 0) {
     throw new CommandError('--from needs the names to copy: environments differ on purpose', Exit.BAD_ARGUMENTS);
   }
   const { prefix, release } = place;
-  const pairs =
+  const values =
     release === undefined
-      ? (await pairsIn(context, await configurationOf(context, prefix))).values()
-      : pairsOf(await releaseOf(context, prefix, release), prefix);
-  const options = Array.from(pairs, ({ key, value }) => [key.slice(prefix.length), value] as const);
-  const found = new Map<string, Uint8Array>();
+      ? getCurrentValues({ entries: await openReader(context).readEntries(prefix).catch(rethrowForUser) })
+      : decodeValues((await requireRelease(context, prefix, release)).record, prefix);
+  const options = Array.from(values, ([key, value]) => [key.slice(prefix.length), value] as const);
+  const found = new Map<string, ByteString>();
   for (const name of names) {
     const wanted = textToByteString(name);
     const matches = options.filter(([option]) =>

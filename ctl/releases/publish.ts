@@ -1,80 +1,200 @@
-/** config publish: releases the keys below a prefix, with changes or as they are, for everyone or for a few first. */
-import type { Command } from 'commander';
+/** Turns a request to publish into a transition of model/releases, and retries if another client was faster. */
+import { ownName } from '../../client/own-name.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { ownPrefixAt } from '../../model/prefixes.ts';
+import { type CanarySelection, parseSelector, selectCanaries } from '../../model/releases/canary.ts';
+import { type Edits, EMPTY_PLAN, needsRelease, type Plan, planChanges, planEdits } from '../../model/releases/plan.ts';
+import {
+  assertCanaryAllowed,
+  assertNoCanary,
+  commit,
+  type Draft,
+  prepareAbort,
+  prepareCanary,
+  preparePromotion,
+  prepareRelease,
+  prepareRetarget,
+} from '../../model/releases/publication.ts';
+import type { Configuration } from '../../model/releases/reader.ts';
+import type { Release, ReleaseRecord } from '../../model/releases/release.ts';
+import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState } from '../../model/releases/state.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { takesBytes } from '../input.ts';
-import { unsupported } from '../output/print.ts';
+import { askLine } from '../prompt.ts';
+import { refuseMisfits } from '../schema/schema-check.ts';
 import { shownKey } from '../state/change-text.ts';
-import { type EditFlags, editsOf } from './edits.ts';
-import { refuseMistyped } from './mistyped.ts';
-import { type PublishFlags, publishAgain, publishChecked } from './publishing.ts';
-import { placeOf } from './releases.ts';
-import { holdCanary, withoutCanary } from './canary.ts';
+import { plural } from '../state/plan.ts';
+import { rethrowForUser } from './errors.ts';
+import {
+  type Outcome,
+  type PrintFlags,
+  showDriftConflicts,
+  showOutcome,
+  showPlanned,
+  toPairChange,
+} from './outcome.ts';
+import { loadConfiguration, openReader, openStore, type Place, requireRelease } from './releases.ts';
 
-interface CommandFlags extends EditFlags, PublishFlags {
-  everyoneAfter?: string;
+export interface PublishFlags extends PrintFlags {
+  plan?: boolean;
+  force?: boolean;
+  canary?: string;
 }
 
-export function addPublishCommand(config: Command, context: Context): void {
-  takesBytes(config.command('publish [args...]'), { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
-    .usage('<prefix>[@N] [NAME=VALUE]... -m <why> [options]')
-    .description('Publishes the keys below a prefix as a numbered release')
-    .option('--delete <name>', 'delete an option; can be repeated', (name, names: string[]) => [...names, name], [])
-    .option('--from <prefix>', 'copy options with these names from there; db/* is all below db/')
-    .option('--canary <which>', 'only for some programs: 2, 10%, zone=a or instance=web-2')
-    .option('--everyone-after <time>', 'then for everyone, such as 10m, or for nobody if one refuses it')
-    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
-    .option('--force', 'with @N: also undo what was changed without a release')
-    .option('--keys-only', 'show no values, which may be secrets')
-    .addHelpText(
-      'after',
-      `
-A release is a copy of all values, with who published it, when and why. The keys
-stay what they are for every client. <prefix>@N, such as /config/web/@2, is
-release N: publish it, and everyone runs its values.
-
-Examples:
-  $ rosterctl config publish /config/web/ -m "First release"
-  $ rosterctl config publish /config/web/ port=9090 db/pool=20 -m "More load"
-  $ rosterctl config publish /config/web/ db/pool=50 -m Sale --canary 10%
-  $ rosterctl config publish /config/web/@1 -m "Port 9090 is blocked"
-  $ rosterctl config publish /config/web/ --from /config/test/ 'db/*' -m Sale`,
-    )
-    .action((args: string[], flags: CommandFlags) => publish(context, args, flags));
+interface PublishRequest {
+  readonly place: Place;
+  /** Empty if `place` is a release. */
+  readonly edits: Edits;
+  readonly flags: PublishFlags;
+  /** Of the canary record; 0n for none. */
+  readonly lease: bigint;
 }
 
-async function publish(context: Context, args: readonly string[], flags: CommandFlags): Promise<void> {
-  const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
-  const [name, ...options] = args;
-  if (name === undefined) throw new CommandError('config publish needs a prefix', Exit.BAD_ARGUMENTS);
-  const place = placeOf(name);
-  refuseOwnKeys(place.prefix);
-  const isRepeat = place.release !== undefined;
-  if (isRepeat && options.length + flags.delete.length > 0) {
-    throw new CommandError(`${name} is published as it is: make changes in another release`, Exit.BAD_ARGUMENTS);
-  }
-  if (flags.everyoneAfter !== undefined && flags.canary === undefined) {
-    throw withoutCanary();
-  }
-  if (!isRepeat) await refuseMistyped(context, name);
-  const edits = isRepeat ? undefined : await editsOf(context, place.prefix, options, flags);
-  const task = { place, edits, flags, lease: 0n };
-  if (flags.everyoneAfter === undefined || flags.plan === true) await publishChecked(context, task);
-  else {
-    const begin = (lease: bigint) => publishChecked(context, { ...task, lease });
-    await holdCanary(context, place.prefix, flags.everyoneAfter, {
-      begin,
-      end: (release) => publishAgain(context, place.prefix, release),
-    });
-  }
+const ATTEMPTS_MAX = 10;
+
+export function getAuthor({ globals, io }: Context): string {
+  return globals.credentials.user ?? globals.author ?? ownName(io.env);
 }
 
-/** Throws a CommandError for a prefix with keys that Roster's programs write. */
-function refuseOwnKeys(prefix: ByteString): void {
-  const own = ownPrefixAt(prefix);
-  if (own === undefined) return;
-  const name = prefix === '' ? 'all keys' : shownKey(prefix);
-  throw new CommandError(`${name}: keys below ${own} are Roster's own and have no releases`, Exit.BAD_ARGUMENTS);
+/** Promotes if `release` is the canary, and aborts if it is the stable release. */
+export function endCanary(context: Context, prefix: ByteString, release: number): Promise<number> {
+  return publish(context, { place: { prefix, release }, edits: new Map(), flags: { known: true }, lease: 0n });
+}
+
+/** Returns the release number, or 0 if only the plan was shown. */
+export function publish(context: Context, request: PublishRequest): Promise<number> {
+  return publishWithRetries(context, request).catch(rethrowForUser);
+}
+
+async function publishWithRetries(context: Context, request: PublishRequest): Promise<number> {
+  const { place, edits, flags, lease } = request;
+  const { prefix } = place;
+  let first: Configuration | undefined;
+  let message: string | undefined;
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+    const now = await loadConfiguration(context, prefix);
+    const isAbort = checkCanaryStep(now, request);
+    // An abort writes no value, so neither a schema nor a damaged stable release may block it.
+    const source =
+      place.release === undefined || isAbort ? undefined : await requireRelease(context, prefix, place.release);
+    const plan = isAbort ? EMPTY_PLAN : planRequest(now, source, edits, flags);
+    first ??= now;
+    assertNotOvertaken(first, now, plan, place);
+    await refuseMisfits(context, plan.changes.map(toPairChange), source !== undefined);
+    let outcome: Outcome | undefined;
+    if (now.kind !== 'canary' && !needsRelease(now, plan))
+      outcome = { kind: 'unchanged', release: getStableRelease(now) };
+    else if (flags.plan === true) {
+      showPlanned(context, prefix, plan, flags);
+      return 0;
+    } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
+    else if (now.kind === 'canary') outcome = await advanceCanary(context, now, source?.record, plan, request);
+    else {
+      message ??= await askMessage(context, place);
+      const draft = { changes: plan.changes, message, by: getAuthor(context), source };
+      outcome = await publishDraft(context, now, draft, { plan, canary: flags.canary, lease });
+    }
+    if (outcome === undefined) continue;
+    showOutcome(context, prefix, outcome, flags);
+    return outcome.release;
+  }
+  throw new CommandError(`${shownKey(prefix)} changed during each of ${ATTEMPTS_MAX} attempts: nothing was published`);
+}
+
+function planRequest(now: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
+  if (source !== undefined) return planChanges(now, source.record, { force: force === true });
+  for (const [key, value] of edits) {
+    if (value === undefined && !now.entries.has(key)) {
+      throw new CommandError(`${shownKey(key)} does not exist`, Exit.INVALID_INPUT);
+    }
+  }
+  return planEdits(now, edits);
+}
+
+/** Publishes a stable release or starts a canary. Returns undefined if the configuration has changed. */
+export async function publishDraft(
+  context: Context,
+  configuration: Configuration,
+  draft: Draft,
+  { plan, canary, lease }: { plan: Plan; canary: string | undefined; lease: bigint },
+): Promise<Outcome | undefined> {
+  const store = openStore(context);
+  const release = getNextRelease(configuration);
+  if (canary === undefined) {
+    if (!(await commit(store, prepareRelease(configuration, draft)))) return undefined;
+    return { kind: 'stable', release, plan, keys: configuration.entries.size, again: draft.source?.number };
+  }
+  assertCanaryAllowed(configuration);
+  const selection = await resolveSelector(context, configuration, release, canary);
+  if (!(await commit(store, prepareCanary(configuration, draft, selection, lease)))) return undefined;
+  return { kind: 'canary', release, plan, selection, stable: configuration.record.release };
+}
+
+/** Promotes or retargets the canary with `record`, or aborts it without. Undefined if the configuration has changed. */
+async function advanceCanary(
+  context: Context,
+  state: Configuration & CanaryState,
+  record: ReleaseRecord | undefined,
+  plan: Plan,
+  { flags, lease }: PublishRequest,
+): Promise<Outcome | undefined> {
+  const store = openStore(context);
+  const { release } = state.canary;
+  const stable = state.record.release;
+  if (record === undefined) {
+    const abort = prepareAbort(state, await openReader(context).readRelease(state.prefix, release));
+    return (await commit(store, abort)) ? { kind: 'aborted', release: stable, canary: release } : undefined;
+  }
+  if (flags.canary === undefined) {
+    if (!(await commit(store, preparePromotion(state, record, plan.changes)))) return undefined;
+    return { kind: 'stable', release, plan, keys: 0, again: undefined };
+  }
+  const selection = await resolveSelector(context, state, release, flags.canary);
+  if (!(await commit(store, prepareRetarget(state, record, selection, lease)))) return undefined;
+  return { kind: 'canary', release, plan, selection, stable };
+}
+
+async function resolveSelector(
+  context: Context,
+  state: ReleaseState,
+  release: number,
+  text: string,
+): Promise<CanarySelection> {
+  const selector = parseSelector(text);
+  if (selector === undefined) {
+    throw new CommandError(`--canary ${text}: expected 2, 10%, zone=a or instance=NAME`, Exit.BAD_ARGUMENTS);
+  }
+  return selectCanaries(selector, state.prefix, release, await openReader(context).readSubscribers(state));
+}
+
+async function askMessage({ globals, io }: Context, { release }: Place): Promise<string> {
+  const { message } = globals;
+  if (message !== '' || release !== undefined) return message;
+  const answer = (await askLine(io, 'Why? '))?.trim() ?? '';
+  if (answer !== '') return answer;
+  throw new CommandError('say why with -m TEXT', Exit.BAD_ARGUMENTS);
+}
+
+/** During a canary, only its release or the stable one can be published. Returns true for the latter, an abort. */
+function checkCanaryStep(state: ReleaseState, { place, flags }: PublishRequest): boolean {
+  if (state.kind !== 'canary' || place.release === state.canary.release) return false;
+  const isAbort = place.release === state.record.release && flags.canary === undefined;
+  if (!isAbort) assertNoCanary(state);
+  return isAbort;
+}
+
+/** Edits can follow a concurrent release that changed other keys. A rollback cannot. */
+function assertNotOvertaken(first: Configuration, now: Configuration, { changes }: Plan, place: Place): void {
+  const release = getStableRelease(now);
+  if (release === getStableRelease(first)) return;
+  const isUntouched = changes.every(({ key, before }) => first.entries.get(key)?.modRevision === before?.modRevision);
+  if (place.release === undefined && isUntouched) return;
+  throw new CommandError(
+    `${now.stable?.by ?? 'somebody'} has published release ${release} meanwhile: nothing was changed`,
+  );
+}
+
+function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
+  showDriftConflicts(context, plan, flags);
+  const failure = new CommandError(`nothing was changed, because of ${plural(plan.conflicts.length, 'conflict')}`);
+  failure.hint = `overwrite with --force, or keep: rosterctl config publish ${shownKey(place.prefix)} -m WHY`;
+  return failure;
 }

@@ -1,31 +1,21 @@
 /**
- * What `rosterctl apply` last saw in each key that it manages: keys of the same store, which tell it later what is its own.
- * Programs that publish a release of `apply` for everyone write them with the changed keys.
+ * The ownership records of `rosterctl apply`: the hash of what it last saw in each key that it manages. Whoever publishes
+ * a release that came from `apply` updates them with the keys.
  */
-import type { ByteText, RecordWrite } from './publication.ts';
-import type { ReleaseRecord } from './release.ts';
-import { bytesOf, valuesByKey } from './released-values.ts';
+import { type ByteText, encodeUtf8 } from '../byte-text.ts';
+import { sha256 } from '../sha256.ts';
+import type { Write } from '../store.ts';
 
-/** Beginning of all records. The double slash separates the prefix, so that `/a/` does not include `/a/b/`. */
-export const appliedStart = (name: string, prefix: ByteText): ByteText => `/roster/apply/${bytesOf(name)}/${prefix}/`;
+/** The double slash ends the prefix, so that the records of `/a/` do not include those of `/a/b/`. */
+export const appliedStart = (name: string, prefix: ByteText): ByteText =>
+  `/roster/apply/${encodeUtf8(name)}/${prefix}/`;
 
 /** `hash`: SHA-256 of the value. `written`: false if the key had that value before `apply` first saw it. */
 export const appliedText = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
 
-/** The records that go with changed keys of the release; undefined stands for a deleted key. Other releases need none. */
-export function appliedWrites(
-  release: ReleaseRecord,
-  prefix: ByteText,
-  changes: ReadonlyMap<ByteText, ByteText | undefined>,
-): RecordWrite[] {
-  const { applied, hashes = {} } = release;
-  if (applied === undefined) return [];
-  const start = appliedStart(applied, prefix);
-  const known = valuesByKey({ values: hashes }, prefix);
-  return Array.from(changes).flatMap(([key, value]) => {
-    const record = { key: start + key.slice(prefix.length), isHeld: false };
-    if (value === undefined) return { ...record, text: undefined };
-    const hash = known.get(key);
-    return hash === undefined ? [] : { ...record, text: appliedText(hash, true) };
-  });
+export function recordOwnership(name: string, prefix: ByteText, { key, value }: Write): Write {
+  return {
+    key: appliedStart(name, prefix) + key.slice(prefix.length),
+    value: value === undefined ? undefined : appliedText(sha256(value), true),
+  };
 }

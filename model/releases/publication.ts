@@ -1,164 +1,233 @@
 /**
- * How a release is published, for `rosterctl` and the console: which records each step writes, and on which conditions. Both
- * send them as one transaction, together with the changed keys and the condition that nobody has changed those meanwhile.
+ * The transitions between the states of state.ts. Each is one transaction, which fails if the configuration has changed
+ * since it was read. The `prepare` functions throw a ReleaseError for a transition that is not allowed.
  */
-import {
-  CANARY_NAME,
-  type CanaryRecord,
-  CONFIGURATIONS_PREFIX,
-  type ConfigurationRecord,
-  RELEASES_KEPT,
-  RELEASES_PREFIX,
-  type ReleaseRecord,
-} from './release.ts';
+import { type ByteText, encodeUtf8 } from '../byte-text.ts';
+import { sha256 } from '../sha256.ts';
+import type { Condition, Store, Transaction, Write } from '../store.ts';
+import { recordOwnership } from './applied.ts';
+import type { CanarySelection } from './canary.ts';
+import { ReleaseError } from './errors.ts';
+import { type Change, getCurrentValues } from './plan.ts';
+import type { Configuration, StoredState } from './reader.ts';
+import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
+import { canaryKey, configurationKey, listAncestors, releaseKey } from './key-layout.ts';
+import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
+import { encodeValues } from './values.ts';
 
-/** A key or a value with one character for each byte. */
-export type ByteText = string;
+/** Per configuration. */
+export const RELEASES_KEPT = 50;
+const RELEASE_BYTES_MAX = 512 * 1024;
+/** etcd's default limit on the conditions of a transaction, and on its writes. */
+const OPERATIONS_MAX = 128;
+/** Leaves room for the records. */
+const KEY_WRITES_MAX = 120;
 
-export const configurationKey = (prefix: ByteText): ByteText => CONFIGURATIONS_PREFIX + prefix;
-export const canaryKey = (prefix: ByteText): ByteText => configurationKey(prefix) + CANARY_NAME;
-export const releaseKey = (prefix: ByteText, release: number): ByteText => `${RELEASES_PREFIX}${prefix}${release}`;
-
-export interface Configuration {
-  /** With a slash at its end. */
-  readonly prefix: ByteText;
-  /** Undefined: nothing was released yet. */
-  readonly record: ConfigurationRecord | undefined;
-  /** Of the record; 0 if there is none. */
-  readonly recordRevision: number;
-  /** Set while a release is tried on some programs. */
-  readonly canary: CanaryRecord | undefined;
-  readonly canaryRevision: number;
-  /** The revision at which all of this was read. */
-  readonly revision: number;
+export interface Draft {
+  readonly changes: readonly Change[];
+  readonly message: string;
+  readonly by: string;
+  /** The earlier release that this one rolls back to. */
+  readonly source?: Release | undefined;
+  /** `--name` of the `rosterctl apply` that publishes it. */
+  readonly applied?: string;
 }
 
-export interface Condition {
-  readonly key: ByteText;
-  /** Concerns all keys that begin with `key`. */
-  readonly isPrefix: boolean;
-  /** Compares the revision of the last change; 0 stands for a key that does not exist. */
-  readonly must: 'be absent' | 'be of' | 'not be after';
-  readonly revision: number;
-}
-
-export interface RecordWrite {
-  readonly key: ByteText;
-  /** Undefined: the key is deleted. */
-  readonly text: string | undefined;
-  /** Whether the key ends with the program that publishes, if that has a lease. */
-  readonly isHeld: boolean;
-}
-
-export interface Publication {
+export interface Publication extends Transaction {
   readonly release: number;
-  readonly conditions: readonly Condition[];
-  readonly writes: readonly RecordWrite[];
+  /** The writes that a promotion will make. They are validated before the canary starts. */
+  readonly deferred?: readonly Write[];
 }
 
-export const nextNumber = ({ record }: Pick<Configuration, 'record'>): number => (record?.last ?? 0) + 1;
+/** Returns false if the configuration has changed since it was read. */
+export async function commit(store: Store, publication: Publication): Promise<boolean> {
+  if (publication.deferred !== undefined) await store.validate(publication.deferred);
+  return store.commit(publication);
+}
 
-/** A new release for everyone. */
-export function newRelease(configuration: Configuration, release: ReleaseRecord): Publication {
-  const { prefix, record, canaryRevision } = configuration;
-  const number = nextNumber(configuration);
-  const next: ConfigurationRecord = { release: number, previous: record?.release ?? 0, last: number };
+/** Changes the keys, and records all values as the new stable release. */
+export function prepareRelease(configuration: Configuration, draft: Draft): Publication {
+  assertNoCanary(configuration);
+  const { prefix, canaryRevision } = configuration;
+  const release = getNextRelease(configuration);
+  const next = { release, previous: getStableRelease(configuration), last: release };
+  const record = buildRecord(configuration, draft, {});
   return {
-    release: number,
-    conditions: asRead(configuration),
+    release,
     writes: [
-      write(configurationKey(prefix), next),
-      write(releaseKey(prefix, number), release),
-      // A valid canary would have prevented this release, so the record is damaged.
-      ...(canaryRevision === 0 ? [] : [deletion(canaryKey(prefix))]),
-      ...outdated(configuration, next),
+      ...writeChanges(prefix, draft.changes, findOwner(draft)),
+      ...writeConfiguration(configuration, next),
+      put(releaseKey(prefix, release), record),
+      // Only a damaged canary record can exist here.
+      ...(canaryRevision === 0 ? [] : [remove(canaryKey(prefix))]),
     ],
+    conditions: requireUnchanged(configuration, draft.changes),
   };
 }
 
-/** A new release for some programs; `release.canary` says for how many. Goes with no changed key. */
-export function newCanary(configuration: Configuration, release: ReleaseRecord, canary: CanaryRecord): Publication {
-  const { prefix, record } = configuration;
-  const number = nextNumber(configuration);
-  const next: ConfigurationRecord = { ...record!, last: number };
-  return {
-    release: number,
-    conditions: asRead(configuration),
-    writes: [
-      write(configurationKey(prefix), next),
-      write(releaseKey(prefix, number), release),
-      { ...write(canaryKey(prefix), canary), isHeld: true },
-      ...outdated(configuration, next),
-    ],
-  };
-}
-
-/** Tries the release on other programs than before. */
-export function movedCanary(configuration: Configuration, release: ReleaseRecord, canary: CanaryRecord): Publication {
-  const { prefix } = configuration;
-  return {
-    release: canary.release,
-    conditions: asRead(configuration),
-    writes: [write(releaseKey(prefix, canary.release), release), { ...write(canaryKey(prefix), canary), isHeld: true }],
-  };
-}
-
-/**
- * Ends the trial: everyone runs the release, or everyone goes on with the one before. A canary whose record is
- * damaged (`release` is undefined) can still be aborted.
- */
-export function endedCanary(
+/** Records a release for the selected instances, and changes no key. The canary ends when `lease` expires. */
+export function prepareCanary(
   configuration: Configuration,
-  release: ReleaseRecord | undefined,
-  ended: 'everyone' | 'back',
+  draft: Draft,
+  { canary, size }: CanarySelection,
+  lease = 0n,
 ): Publication {
-  const { prefix, record, canary } = configuration;
-  const number = canary!.release;
-  const next: ConfigurationRecord = { release: number, previous: record!.release, last: record!.last };
+  assertCanaryAllowed(configuration);
+  const { prefix } = configuration;
+  const { release } = canary;
+  const applied = findOwner(draft);
+  const deferred = writeChanges(prefix, draft.changes, applied);
+  const ownership = applied === undefined ? {} : { applied, hashes: hashChanges(prefix, draft.changes) };
   return {
-    release: number,
-    conditions: asRead(configuration),
+    release,
+    deferred,
     writes: [
-      ...(ended === 'back' ? [] : [write(configurationKey(prefix), next)]),
-      ...(release === undefined ? [] : [write(releaseKey(prefix, number), { ...release, ended })]),
-      deletion(canaryKey(prefix)),
-      ...(ended === 'back' ? [] : outdated(configuration, next)),
+      ...writeConfiguration(configuration, { ...configuration.record, last: release }),
+      put(releaseKey(prefix, release), buildRecord(configuration, draft, { ...ownership, canary: size })),
+      { ...put(canaryKey(prefix), canary), lease },
     ],
+    conditions: requireUnchanged(configuration, draft.changes),
   };
 }
 
-/** The configuration must be as it was read. A first release must also be neither in nor around another one. */
-function asRead({ prefix, record, recordRevision, canaryRevision, revision }: Configuration): Condition[] {
-  const key = configurationKey(prefix);
-  const same: Condition[] = [
-    { key, isPrefix: false, must: 'be of', revision: recordRevision },
-    { key: canaryKey(prefix), isPrefix: false, must: 'be of', revision: canaryRevision },
-    { key: prefix, isPrefix: true, must: 'not be after', revision },
+/** Moves the canary to other instances. */
+export function prepareRetarget(
+  state: StoredState & CanaryState,
+  record: ReleaseRecord,
+  { canary, size }: CanarySelection,
+  lease = 0n,
+): Publication {
+  const { prefix } = state;
+  const { release } = state.canary;
+  return {
+    release,
+    writes: [
+      put(releaseKey(prefix, release), { ...record, canary: size }),
+      { ...put(canaryKey(prefix), canary), lease },
+    ],
+    conditions: requireUnchanged(state, []),
+  };
+}
+
+/** Writes the canary's values to the keys, and makes it the stable release. */
+export function preparePromotion(
+  state: StoredState & CanaryState,
+  record: ReleaseRecord,
+  changes: readonly Change[],
+): Publication {
+  const { prefix } = state;
+  const { release } = state.canary;
+  return {
+    release,
+    writes: [
+      ...writeChanges(prefix, changes, record.applied),
+      ...writeConfiguration(state, { release, previous: state.record.release, last: state.record.last }),
+      put(releaseKey(prefix, release), { ...record, ended: 'everyone' }),
+      remove(canaryKey(prefix)),
+    ],
+    conditions: requireUnchanged(state, changes),
+  };
+}
+
+/** Returns the canary instances to the keys. `record` is undefined if the canary's release is damaged. */
+export function prepareAbort(state: StoredState & CanaryState, record: ReleaseRecord | undefined): Publication {
+  const { prefix } = state;
+  const { release } = state.canary;
+  const ended = record === undefined ? [] : [put(releaseKey(prefix, release), { ...record, ended: 'back' })];
+  return { release, writes: [...ended, remove(canaryKey(prefix))], conditions: requireUnchanged(state, []) };
+}
+
+export function assertNoCanary(state: ReleaseState): void {
+  if (state.kind !== 'canary') return;
+  const { prefix, canary, record } = state;
+  throw new ReleaseError(prefix, { kind: 'canary-in-progress', canary: canary.release, stable: record.release });
+}
+
+/** The other instances need a stable release to stay on. */
+export function assertCanaryAllowed(state: ReleaseState): asserts state is StableState {
+  assertNoCanary(state);
+  if (getStableRelease(state) === 0) throw new ReleaseError(state.prefix, { kind: 'no-stable-release' });
+}
+
+/** An aborted canary never reached the keys, so its values still belong to the `apply` that started it. */
+function findOwner({ applied, source }: Draft): string | undefined {
+  return applied ?? (source?.record.ended === 'back' ? source.record.applied : undefined);
+}
+
+function hashChanges(prefix: ByteText, changes: readonly Change[]): ReleaseRecord['values'] {
+  const hashes = changes.flatMap(({ key, value }) => (value === undefined ? [] : [[key, sha256(value)] as const]));
+  return encodeValues(new Map(hashes), prefix);
+}
+
+function buildRecord(
+  configuration: Configuration,
+  { changes, message, by, source }: Draft,
+  canaryFields: Pick<ReleaseRecord, 'applied' | 'hashes' | 'canary'>,
+): ReleaseRecord {
+  const { prefix } = configuration;
+  const values = new Map(getCurrentValues(configuration));
+  for (const { key, value } of changes) {
+    if (value === undefined) values.delete(key);
+    else values.set(key, value);
+  }
+  const record: ReleaseRecord = {
+    message,
+    by,
+    at: new Date().toISOString(),
+    on: getStableRelease(configuration),
+    ...(source !== undefined && { again: source.number }),
+    ...canaryFields,
+    values: encodeValues(values, prefix),
+  };
+  const bytes = new TextEncoder().encode(JSON.stringify(record)).length;
+  if (bytes > RELEASE_BYTES_MAX) throw new ReleaseError(prefix, { kind: 'too-large', bytes, max: RELEASE_BYTES_MAX });
+  return record;
+}
+
+function writeChanges(prefix: ByteText, changes: readonly Change[], owner: string | undefined): Write[] {
+  assertChangeCount(prefix, changes, owner === undefined ? KEY_WRITES_MAX : KEY_WRITES_MAX / 2);
+  return changes.flatMap(({ key, before, value, lease }) => {
+    const write: Write = { key, value, lease: lease ?? (before === undefined ? 0n : 'keep') };
+    return owner === undefined ? [write] : [write, recordOwnership(owner, prefix, write)];
+  });
+}
+
+/** Also deletes expired releases: the one that is now too old, and older ones that were kept as stable or previous. */
+function writeConfiguration(state: ReleaseState, next: ConfigurationRecord): Write[] {
+  const oldest = next.last - RELEASES_KEPT;
+  const pinned = state.kind === 'unreleased' ? [] : [state.record.release, state.record.previous];
+  const expired = [...new Set([oldest, ...pinned])].filter((release) => {
+    return release > 0 && release <= oldest && release !== next.release && release !== next.previous;
+  });
+  return [
+    put(configurationKey(state.prefix), next),
+    ...expired.map((release) => remove(releaseKey(state.prefix, release))),
   ];
-  if (record !== undefined) return same;
-  const absent = (other: ByteText, isPrefix: boolean): Condition => {
-    return { key: other, isPrefix, must: 'be absent', revision: 0 };
-  };
-  return [...same, absent(key, true), ...around(prefix).map((other) => absent(configurationKey(other), false))];
 }
 
-/** The prefixes that include `prefix`, without `/`, which no configuration can have. */
-export function around(prefix: ByteText): ByteText[] {
-  const parts = prefix.split('/').slice(0, -2);
-  return parts.map((_, i) => `${parts.slice(0, i + 1).join('/')}/`).filter((other) => other !== '/');
+function requireUnchanged(state: StoredState, changes: readonly Change[]): Condition[] {
+  const { prefix } = state;
+  const conditions: Condition[] = [
+    requireRevision(configurationKey(prefix), state.recordRevision),
+    requireRevision(canaryKey(prefix), state.canaryRevision),
+    { key: prefix, isPrefix: true, operator: 'less', modRevision: state.revision + 1 },
+  ];
+  if (state.kind === 'unreleased') {
+    // Configurations cannot be nested.
+    conditions.push(
+      { ...requireRevision(configurationKey(prefix), 0), isPrefix: true },
+      ...listAncestors(prefix).map((ancestor) => requireRevision(configurationKey(ancestor), 0)),
+    );
+  }
+  assertChangeCount(prefix, changes, OPERATIONS_MAX - conditions.length);
+  // The condition on the prefix does not detect deletions.
+  return [...conditions, ...changes.map(({ key, before }) => requireRevision(key, before?.modRevision ?? 0))];
 }
 
-/**
- * Deletes the releases that `next` no longer keeps: the one that is now too old, and older ones that stayed only because everyone
- * ran them, or would have gone back to them.
- */
-function outdated({ prefix, record }: Configuration, { release, previous, last }: ConfigurationRecord): RecordWrite[] {
-  const oldest = last - RELEASES_KEPT;
-  const candidates = new Set([oldest, record?.release ?? 0, record?.previous ?? 0]);
-  return [...candidates]
-    .filter((number) => number > 0 && number <= oldest && number !== release && number !== previous)
-    .map((number) => deletion(releaseKey(prefix, number)));
+function assertChangeCount(prefix: ByteText, { length }: readonly Change[], max: number): void {
+  if (length > max) throw new ReleaseError(prefix, { kind: 'too-many-changes', changes: length, max });
 }
 
-const write = (key: ByteText, record: object): RecordWrite => ({ key, text: JSON.stringify(record), isHeld: false });
-const deletion = (key: ByteText): RecordWrite => ({ key, text: undefined, isHeld: false });
+const requireRevision = (key: ByteText, modRevision: number): Condition => ({ key, operator: 'equals', modRevision });
+const put = (key: ByteText, record: object): Write => ({ key, value: encodeUtf8(JSON.stringify(record)) });
+const remove = (key: ByteText): Write => ({ key, value: undefined });

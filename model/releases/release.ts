@@ -1,91 +1,83 @@
 /**
- * Releases of a configuration, which is all keys below a prefix. `rosterctl config publish` writes these records, and
- * clients and the console read them.
+ * The stored records of releases. A configuration is all keys under a prefix, and a release is a numbered copy of their
+ * values. Anyone may write to these keys, so each parser returns undefined for an invalid record.
  */
+import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { isObject, isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
 
-export { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './release-keys.ts';
-
-/** Releases that are kept of each configuration. */
-export const RELEASES_KEPT = 50;
-/** Limit on the size of a {@link ReleaseRecord}. */
-export const RELEASE_BYTES_MAX = 512 * 1024;
-/** Limit on the keys that one release changes: a transaction of etcd has at most 128 operations. */
-export const RELEASE_CHANGES_MAX = 120;
-
 export interface ConfigurationRecord {
-  /** The release that everyone runs. */
+  /** The stable release, whose values were written to the keys. */
   readonly release: number;
-  /** The one before it; 0 for none. */
+  /** The previous stable release; 0 for none. */
   readonly previous: number;
-  /** The highest number that was given. */
+  /** The highest release number assigned so far. */
   readonly last: number;
 }
 
-/** Added to the key of a configuration: a {@link CanaryRecord}, while a release is tried on some programs. */
-export const CANARY_NAME = 'canary';
-
+/** Exists while a release is in canary. canary.ts interprets it. */
 export interface CanaryRecord {
   readonly release: number;
-  /** Programs take part whose share (client/config/canary.ts) is at most this. */
+  /** Selects the instances whose hash is at most this. */
   readonly upTo?: string;
-  /** Or those with all of these labels, of which `instance` is their name. */
+  /** Or the instances with all of these labels. The label `instance` is the name. */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
-/** Begins the name of a value whose key is not UTF-8, or begins with this text itself. */
+/** Marks the name of a value whose key is not UTF-8, or itself starts with this marker. */
 export const BASE64_NAME = 'base64:';
 
-/** Text, or any bytes. */
 export type ReleasedValue = string | { readonly base64: string };
 
 export interface ReleaseRecord {
-  /** Why it was published. */
   readonly message: string;
-  /** Who published it, as that client said. */
+  /** The author, as claimed by the publishing client. */
   readonly by: string;
-  /** When, by the clock of that client. */
+  /** ISO 8601, by the clock of that client. */
   readonly at: string;
-  /** The release that everyone ran before; 0 for none. */
+  /** The stable release at the time; 0 for none. */
   readonly on: number;
-  /** The earlier release that this one repeats. */
+  /** The earlier release that this one rolls back to. */
   readonly again?: number;
-  /** `--name` of the `rosterctl apply` that it comes from, which has records of its own. Only if it was tried first. */
+  /** `--name` of the `rosterctl apply` that started the canary; see applied.ts. */
   readonly applied?: string;
-  /** SHA-256 of the values that `apply` has changed, by the rest of their keys: browsers compute none without TLS. */
+  /** SHA-256 of the values that `apply` changed. Earlier consoles need them to promote the release. */
   readonly hashes?: Readonly<Record<string, ReleasedValue>>;
-  /** On how many programs it was tried first, such as `2 of 20`. */
+  /** The size of the canary, such as `2 of 20`. */
   readonly canary?: string;
-  /** How that ended. */
+  /** Whether the canary was promoted (`everyone`) or aborted (`back`). */
   readonly ended?: 'everyone' | 'back';
-  /** All values of the configuration, by the rest of their keys. */
+  /** All values of the configuration, by key relative to the prefix. */
   readonly values: Readonly<Record<string, ReleasedValue>>;
 }
 
-/** Returns undefined if `text` is no such record: anybody may write there. */
-export function readConfiguration(text: string): ConfigurationRecord | undefined {
-  const { release, previous, last } = objectOf(text);
+export interface Release {
+  readonly number: number;
+  readonly record: ReleaseRecord;
+}
+
+const parseFields = (value: ByteText): Readonly<Record<string, unknown>> => objectOf(decodeUtf8(value) ?? '');
+
+export function parseConfiguration(value: ByteText): ConfigurationRecord | undefined {
+  const { release, previous, last } = parseFields(value);
   return isCount(release) && isCount(previous) && isCount(last) ? { release, previous, last } : undefined;
 }
 
-/** Returns undefined if `text` is no such record. */
-export function readCanary(text: string): CanaryRecord | undefined {
-  const { release, upTo, labels } = objectOf(text);
+export function parseCanary(value: ByteText): CanaryRecord | undefined {
+  const { release, upTo, labels } = parseFields(value);
   if (!isCount(release)) return undefined;
   if (typeof upTo === 'string') return { release, upTo };
   return isRecordOf(labels, isString) ? { release, labels: labels as Readonly<Record<string, string>> } : undefined;
 }
 
-/** Returns undefined if `text` is no such record. */
-export function readRelease(text: string): ReleaseRecord | undefined {
-  const { message, by, at, on, again, applied, hashes = {}, canary, ended, values } = objectOf(text);
+export function parseRelease(value: ByteText): ReleaseRecord | undefined {
+  const { message, by, at, on, again, applied, hashes = {}, canary, ended, values } = parseFields(value);
   if (![message, by].every(isString) || !isString(at) || Number.isNaN(Date.parse(at))) return undefined;
   if (!isCount(on) || (again !== undefined && !isCount(again))) return undefined;
   if (![applied, canary, ended].every(isOptionalString) || !areValues(values) || !areValues(hashes)) return undefined;
   const own = applied === undefined ? {} : { applied, hashes };
   const record = { message, by, at, on, again, ...own, canary, ended, values };
   return Object.fromEntries(
-    Object.entries(record).filter(([, value]) => value !== undefined),
+    Object.entries(record).filter(([, field]) => field !== undefined),
   ) as unknown as ReleaseRecord;
 }
 

@@ -4,6 +4,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { connect, type RosterClient } from '../../client/text/roster-client.ts';
+import { runConfd } from '../../confd/program/cli.ts';
 import { temporaryFolders } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { findPeer } from '../support/peers.ts';
@@ -67,11 +68,11 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await page.getByLabel('Prefix').fill('/config/none');
     await page.getByLabel('Why?').fill('First release');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
-    await dialog().getByText('There are no keys below /config/none/.').waitFor();
+    await dialog().getByText('There are no keys under /config/none/.').waitFor();
     await page.getByLabel('Prefix').fill('/config/web');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
-    await title('Release 1 is for everyone, and all 3 programs run it.');
-    await page.getByRole('row', { name: /1 First release for everyone ann/ }).waitFor();
+    await title('Release 1 is stable, running on 3/3 instances.');
+    await page.getByRole('row', { name: /1 First release stable ann/ }).waitFor();
   });
 
   it('a save of a key is a release with a reason, and all programs get it', async () => {
@@ -83,7 +84,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await button('Publish').click();
     await expect.poll(poolsOf).toEqual([20, 20, 20]);
     await open('releases');
-    await title('Release 2 is for everyone, and all 3 programs run it.');
+    await title('Release 2 is stable, running on 3/3 instances.');
     const said = await rosterctl(['--endpoints', store.endpoint, 'history', PREFIX]);
     expect(said.stdout).toMatch(/\* 2 .* ann\S* +everyone +More load/);
   });
@@ -92,13 +93,13 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await type('30', 'For the sale');
     await page.getByLabel(/^As release 3 of/).selectOption('instance=web-2');
     await button('Publish').click();
-    await title(/^Release 3 has been on trial on 1 of 3 programs since .*, which runs it\.$/);
+    await title(/^Release 3 has been in canary since .*, running on 1\/1 canary instances\.$/);
     expect(poolsOf()).toEqual([20, 30, 20]);
     expect(await client.get(`${PREFIX}pool`)).toBe('20');
-    await button('Give it to everyone…').click();
+    await button('Promote…').click();
     await dialog().getByText('pool').waitFor();
-    await dialog().getByRole('button', { name: 'Give it to everyone', exact: true }).click();
-    await title('Release 3 is for everyone, and all 3 programs run it.');
+    await dialog().getByRole('button', { name: 'Promote', exact: true }).click();
+    await title('Release 3 is stable, running on 3/3 instances.');
     expect(poolsOf()).toEqual([30, 30, 30]);
   });
 
@@ -106,7 +107,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await type('50', 'Even more');
     await page.getByLabel(/^As release 4 of/).selectOption('instance=web-3');
     await button('Publish').click();
-    await title(/^web-3 refuses release 4, which has been on trial since/);
+    await title(/^web-3 rejected release 4, in canary since/);
     await page
       .getByRole('region', { name: 'Who runs which release' })
       .getByText(/pool.*40/)
@@ -114,13 +115,13 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await open(`keys/${PREFIX}port`);
     await page.locator('.cm-content').first().click();
     await page.keyboard.type('1');
-    await page.getByText('This changes only the key, because release 4 is on trial.').waitFor();
+    await page.getByText('This changes only the key, because release 4 is in canary.').waitFor();
     await button('Discard').click();
     await open('releases');
-    await button('End the trial…').click();
-    await dialog().getByText('Everyone goes on with release 3.').waitFor();
-    await dialog().getByRole('button', { name: 'End the trial', exact: true }).click();
-    await title('Release 3 is for everyone, and all 3 programs run it.');
+    await button('Abort canary…').click();
+    await dialog().getByText('All instances will run release 3.').waitFor();
+    await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
+    await title('Release 3 is stable, running on 3/3 instances.');
     expect(poolsOf()).toEqual([30, 30, 30]);
   });
 
@@ -136,7 +137,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
       await page.getByText('/config/web/pool: expected an integer (schema of /config/web/)').waitFor();
       await button('Discard').click();
       await open('releases');
-      await title('Release 3 is for everyone, and all 3 programs run it.');
+      await title('Release 3 is stable, running on 3/3 instances.');
     }
     await client.delete(`/_roster/schemas/${PREFIX}`);
   });
@@ -158,8 +159,8 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await page.getByLabel('Why?').focus();
     await page.keyboard.type('Too much');
     await page.keyboard.press('Enter');
-    await title('Release 5 is for everyone, and all 3 programs run it.');
-    await page.getByRole('row', { name: /5 Too much release 1 again, for everyone/ }).waitFor();
+    await title('Release 5 is stable, running on 3/3 instances.');
+    await page.getByRole('row', { name: /5 Too much release 1 again, stable/ }).waitFor();
     expect(poolsOf()).toEqual([10, 10, 10]);
   });
 
@@ -168,7 +169,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await button('Make it a release…').click();
     await page.getByLabel('Why?').fill('By hand');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
-    await title('Release 6 is for everyone, and all 3 programs run it.');
+    await title('Release 6 is stable, running on 3/3 instances.');
   });
 
   it('compares any two releases, at an address', async () => {
@@ -182,7 +183,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   it('speaks Chinese, fits a phone, and has no fault of accessibility', async () => {
     expect(tab.faults).toEqual([]);
     const phone = await openTab(browser, url('releases'), { viewport: { width: 390, height: 844 }, locale: 'zh-CN' });
-    await phone.page.getByRole('heading', { level: 1, name: '发布 6 已全量，全部 3 个程序都在运行。' }).waitFor();
+    await phone.page.getByRole('heading', { level: 1, name: '发布 6 已全量，3/3 个实例正在运行。' }).waitFor();
     await phone.page.getByRole('link', { name: 'By hand' }).waitFor();
     for (const each of [phone.page, page]) {
       await each.evaluate(axe);
@@ -205,22 +206,62 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     const all = { pool: '12', port: '8080' };
     await apply({ ...all, mode: 'fast' }, '--canary', 'instance=web-2');
     await open(`releases/${PREFIX}`);
-    await title(/^Release 7 has been on trial/);
-    await button('End the trial…').click();
-    await dialog().getByRole('button', { name: 'End the trial', exact: true }).click();
-    await title('Release 6 is for everyone, and all 3 programs run it.');
+    await title(/^Release 7 has been in canary/);
+    await button('Abort canary…').click();
+    await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
+    await title('Release 6 is stable, running on 3/3 instances.');
     // Nobody else has seen it yet: it still comes from `apply`.
     await button('Go back to release 7…').click();
     await dialog().getByRole('button', { name: 'Go back', exact: true }).click();
     await expect.poll(() => client.get(`${PREFIX}mode`)).toBe('fast');
 
     await apply({ ...all, zone: 'a' }, '--canary', 'instance=web-2');
-    await button('Give it to everyone…').click();
-    await dialog().getByRole('button', { name: 'Give it to everyone', exact: true }).click();
-    await title('Release 9 is for everyone, and all 3 programs run it.');
+    await button('Promote…').click();
+    await dialog().getByRole('button', { name: 'Promote', exact: true }).click();
+    await title('Release 9 is stable, running on 3/3 instances.');
     expect([await client.get(`${PREFIX}mode`), await client.get(`${PREFIX}zone`)]).toEqual([undefined, 'a']);
     expect(await apply(all)).toMatchObject({ code: 0 });
     expect(await client.get(`${PREFIX}zone`)).toBe(undefined);
+  });
+
+  it('offers a renderer as a canary, and abort as the main action once it rejects the release', async () => {
+    const confdir = await folder({
+      'templates/pool': `{{getv "${PREFIX}pool"}}`,
+      'conf.d/pool.toml': `[template]\nsrc = "pool"\ndest = "${await folder({})}/pool"\nkeys = ["${PREFIX}"]\ncheck_cmd = "grep -q 12 {{.src}}"`,
+    });
+    const stop = new AbortController();
+    const flags = ['--watch', '--confdir', confdir, '--publish', 'state', '--node-name', 'lb-1'];
+    const rendering = runConfd(flags, stop.signal, { environment: {}, client: client.etcd });
+    try {
+      await title('Release 10 is stable, running on 4/4 instances.');
+      await type('13', 'Fails the check');
+      await page.getByLabel(/^As release 11 of/).selectOption('instance=lb-1');
+      await button('Publish').click();
+      await title(/^lb-1 rejected release 11, in canary since/);
+      expect(await page.locator('.lede .btn.main').allTextContents()).toEqual(['Abort canary…']);
+      await button('Abort canary…').click();
+      await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
+      await title('Release 10 is stable, running on 4/4 instances.');
+    } finally {
+      stop.abort();
+      await rendering;
+    }
+  });
+
+  it.each([
+    ['damaged', 12, (key: string) => client.put(key, 'junk')],
+    ['deleted', 13, (key: string) => client.delete(key)],
+  ])('reports a %s configuration record, and repairs it with the next release', async (_name, next, damage) => {
+    await open(`releases/${PREFIX}`);
+    await damage(`/_roster/config/${PREFIX}`);
+    const notice = page.getByText('The release records are damaged');
+    await notice.waitFor();
+    await button('Make it a release…').click();
+    await page.getByLabel('Why?').fill('Repair');
+    await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
+    await title(`Release ${next} is stable, running on 3/3 instances.`);
+    expect(await notice.count()).toBe(0);
+    expect(await client.get(`/_roster/releases/${PREFIX}1`)).toContain('First release');
   });
 });
 

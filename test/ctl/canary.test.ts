@@ -57,12 +57,12 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect((await status()).programs.filter(({ runs }: { runs: number }) => runs === 2)).toHaveLength(2);
     expect(await publish(P, 'pool=30', '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('release 2 of /config/web/ is being tried'),
+      stderr: expect.stringContaining('canary in progress for release 2 of /config/web/'),
     });
     const path = await folder({ port: '1' });
     expect(await run('apply', path, '--prefix', P, '--force', '-m', 'From git')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('release 2 of /config/web/ is being tried'),
+      stderr: expect.stringContaining('canary in progress for release 2 of /config/web/'),
     });
 
     // A program that starts now decides by the same rule.
@@ -111,7 +111,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     });
     await settled();
     const bad = await publish(P, 'pool=99', '-m', 'bad', ...trial);
-    expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d refuses release 3: .*pool/) });
+    expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected release 3: .*pool/) });
     await settled();
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
   });
@@ -129,7 +129,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     await settled();
     // No conflict, and what apply has written it may delete.
     const bad = await apply({ port: '8080', pool: '90' }, '--canary', '1', '--everyone-after', '1m');
-    expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d refuses release 4: .*pool/) });
+    expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected release 4: .*pool/) });
     expect(await apply({ port: '8080', pool: '30' })).toMatchObject({ code: 0 });
     const { kvs } = await client.etcd.getPrefix(P);
     expect(kvs.map(({ key }) => key)).toEqual([`${P}pool`, `${P}port`]);
@@ -163,7 +163,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
   it('says when nobody would try it, and where there are releases', async () => {
     expect(await publish(P, 'pool=20', '-m', 'x', '--canary', 'zone=c')).toMatchObject({
       code: 3,
-      stderr: expect.stringContaining('none of 8 programs has zone=c'),
+      stderr: expect.stringContaining('none of 8 instances has zone=c'),
     });
     expect((await run('config', 'status', '/config/none/')).stderr).toContain('these have some: /config/web/');
   });

@@ -200,9 +200,9 @@ describe.each(stores)('config publish on %s', (_name, start) => {
       [['/config/web/', '--delete', 'none', '-m', 'x'], 3, '/config/web/none does not exist'],
       [['/config/web/@1', 'port=1', '-m', 'x'], 128, '/config/web/@1 is published as it is'],
       [['/config/web/@9', '-m', 'x'], 3, '/config/web/ has no release 9: those from 1 to 3 are kept'],
-      [['/config/none/', '-m', 'x'], 3, 'there are no keys below /config/none/'],
-      [['/config/', '-m', 'x'], 1, '/config/web/ has releases: those of /config/ would change them'],
-      [['/config/web/db/', '-m', 'x'], 1, '/config/web/ has releases: those of /config/web/db/ would change them'],
+      [['/config/none/', '-m', 'x'], 3, 'there are no keys under /config/none/'],
+      [['/config/', '-m', 'x'], 1, '/config/ overlaps /config/web/, which has releases'],
+      [['/config/web/db/', '-m', 'x'], 1, '/config/web/db/ overlaps /config/web/, which has releases'],
       [['/', '-m', 'x'], 128, "keys below /_roster/ are Roster's own"],
     ];
     for (const [args, code, text] of mistakes) {
@@ -215,13 +215,13 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     const options = Array.from({ length: 121 }, (_, i) => `n${i}=1`);
     expect(await publish('/config/web/', ...options, '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('121 changes: a release makes at most 120'),
+      stderr: expect.stringContaining('121 changes: a release is limited to 120'),
     });
     expect((await publish('/config/web/', ...options.slice(1), '-m', 'x')).code).toBe(0);
     for (const name of ['a', 'b']) await client.put(`/config/web/${name}`, 'x'.repeat(300_000));
     expect(await publish('/config/web/', '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('a release has at most'),
+      stderr: expect.stringContaining('a release is limited to'),
     });
   });
 

@@ -63,7 +63,7 @@ describe.each(stores)('releases for 20 programs on %s', (_name, start) => {
     const refused = await publish(P, 'pool=50', '-m', 'Too many', '--canary', '10%', '--everyone-after', '10m');
     expect(refused).toMatchObject({
       code: 1,
-      stderr: expect.stringMatching(/web-\d+ refuses release 3: .*at most 40/),
+      stderr: expect.stringMatching(/web-\d+ rejected release 3: .*at most 40/),
     });
     expect(refused.stdout).toContain('The trial of release 3 has ended: everyone runs release 2.');
     expect(counts()).toEqual({ 20: 20 });

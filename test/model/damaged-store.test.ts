@@ -217,6 +217,7 @@ it.each([
     code: 2,
     stderr: expect.stringContaining(`the release records of ${prefix} are damaged`),
   });
+  expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);
   expect(await ctl(`config publish ${prefix} -m repair`)).toMatchObject({ code: 0 });
   expect(await ctl(`config status ${prefix}`)).toMatchObject({ code: 0, stdout: expect.stringMatching(/^Release 3/) });
   expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);

@@ -2,10 +2,10 @@
 import { decode } from 'dns-packet';
 import { expect, it } from 'vitest';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { encodeUtf8 } from '../../model/byte-text.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { appliedWrites } from '../../model/releases/applied.ts';
-import { readRelease } from '../../model/releases/release.ts';
-import { valuesByKey } from '../../model/releases/released-values.ts';
+import { parseRelease } from '../../model/releases/release.ts';
+import { decodeValues } from '../../model/releases/values.ts';
 import { readInstance } from '../../model/services/layout.ts';
 import { RecordCache } from '../../registrator/dns/records.ts';
 import { singleMutations } from './mutations.ts';
@@ -29,10 +29,10 @@ it('every accepted instance has valid DNS records', () => {
 });
 
 it('every accepted release can be decoded', () => {
-  const accepted = [...singleMutations('release')].flatMap((text) => readRelease(text) ?? []);
+  const accepted = [...singleMutations('release')].flatMap((text) => parseRelease(encodeUtf8(text)) ?? []);
   expect(accepted.length).toBeGreaterThan(50);
   for (const release of accepted) {
-    expect(() => appliedWrites(release, '/a/', valuesByKey(release, '/a/'))).not.toThrow();
+    expect(() => decodeValues(release, '/a/')).not.toThrow();
     expect(() => `${new Date(release.at).toISOString()} ${release.canary} ${release.ended}`).not.toThrow();
   }
 });

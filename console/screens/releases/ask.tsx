@@ -1,34 +1,28 @@
-/** Asks before a release is published, with all that changes. */
+/** Confirms a release action, and shows what it changes. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ReleaseRecord } from '../../../model/releases/release.ts';
-import { drifted, valuesByKey } from '../../../model/releases/released-values.ts';
+import { getCurrentValues, planChanges } from '../../../model/releases/plan.ts';
+import type { Configuration } from '../../../model/releases/reader.ts';
+import type { Release, ReleaseRecord } from '../../../model/releases/release.ts';
+import { getStableRelease } from '../../../model/releases/state.ts';
+import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import { textIn } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
 import { ONLY_ROSTERCTL, publishCommands } from '../../releases/commands.ts';
-import {
-  type Edits,
-  endTrial,
-  presentIn,
-  publish,
-  readRecord,
-  readSituation,
-  type Situation,
-  wayBack,
-} from '../../releases/publish.ts';
+import { preconditionFailed } from '../../releases/errors.ts';
+import { abortCanary, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
+import { loadConfiguration, reader } from '../../releases/reader.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { Differences } from './differences.tsx';
 
-/** Characters, so that the reason has no more bytes than the store takes. */
+/** In characters, so that the reason stays within the store's limit in bytes. */
 export const WHY_MAX = 170;
 
 export type Question =
-  /** Of the release on trial. */
-  | { readonly kind: 'everyone' | 'end'; readonly release: number }
-  | { readonly kind: 'back'; readonly release: number }
-  /** Makes a release of the keys as they are. */
+  | { readonly kind: 'promote' | 'abort' | 'rollback'; readonly release: number }
+  /** Publishes the current keys. */
   | { readonly kind: 'record' };
 
 export interface AskProps {
@@ -37,53 +31,67 @@ export interface AskProps {
   readonly onClose: () => void;
 }
 
-interface Found {
-  readonly situation: Situation;
-  /** The release that is asked about. */
-  readonly target: ReleaseRecord | undefined;
+/** A question with the records that it is about. */
+type Action = { readonly configuration: Configuration } & (
+  | { readonly kind: 'record' }
+  | { readonly kind: 'abort'; readonly release: number; readonly record: ReleaseRecord | undefined }
+  | { readonly kind: 'promote' | 'rollback'; readonly target: Release }
+);
+
+async function loadAction(prefix: Bytes, question: Question): Promise<Action> {
+  const configuration = await loadConfiguration(prefix);
+  if (question.kind === 'record') return { kind: 'record', configuration };
+  const { kind, release } = question;
+  const record = await reader.readRelease(prefix, release);
+  if (kind === 'abort') return { kind, configuration, release, record };
+  if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
+  return { kind, configuration, target: { number: release, record } };
 }
 
-const read = async (prefix: Bytes, question: Question): Promise<Found> => {
-  const target = 'release' in question ? readRecord(prefix, question.release) : undefined;
-  return { situation: await readSituation(prefix), target: await target };
-};
+function runAction(action: Action, form: FormData): Promise<void> {
+  const { configuration } = action;
+  switch (action.kind) {
+    case 'record':
+      return publishEdits(configuration, new Map(), textIn(form, 'why'));
+    case 'abort':
+      return abortCanary(configuration, action.release, action.record);
+    case 'promote':
+      return promoteCanary(configuration, action.target);
+    case 'rollback':
+      return rollBack(configuration, action.target, textIn(form, 'why'), form.get('force') === 'on');
+  }
+}
 
 export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
-  const [found, setFound] = useState<Found>();
+  const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
-  useEffect(() => void read(prefix, question).then(setFound, setError), []);
+  useEffect(() => void loadAction(prefix, question).then(setAction, setError), []);
   const { kind } = question;
-  const release = 'release' in question ? question.release : 0;
+  const release = kind === 'record' ? 0 : question.release;
   const titles = {
-    everyone: t('Give release {n} to everyone?', { n: release }),
-    end: t('End the trial of release {n}?', { n: release }),
-    back: t('Go back to release {n}?', { n: release }),
+    promote: t('Promote release {n} to all instances?', { n: release }),
+    abort: t('Abort the canary of release {n}?', { n: release }),
+    rollback: t('Go back to release {n}?', { n: release }),
     record: t('Make a release of the keys as they are?'),
   };
-  const buttons = {
-    everyone: t('Give it to everyone'),
-    end: t('End the trial'),
-    back: t('Go back'),
-    record: t('Publish'),
-  };
-  const stays = found?.situation.configuration.record?.release ?? 0;
+  const buttons = { promote: t('Promote'), abort: t('Abort canary'), rollback: t('Go back'), record: t('Publish') };
+  const stable = action === undefined ? 0 : getStableRelease(action.configuration);
   return (
     <FormDialog
       title={titles[kind]}
       button={buttons[kind]}
-      waits={found === undefined}
+      waits={action === undefined}
       languages={ONLY_ROSTERCTL}
       commands={(form) => {
-        const place = kind === 'record' ? undefined : kind === 'end' ? stays : release;
+        const place = kind === 'record' ? undefined : kind === 'abort' ? stable : release;
         return publishCommands(prefix, place, textIn(form, 'why'), form.get('force') === 'on');
       }}
-      onSubmit={(form) => run(found!, question, form)}
+      onSubmit={async (form) => action && runAction(action, form)}
       onClose={onClose}
     >
       {error === undefined ? null : <Wrong what={t('The release could not be read.')} error={error} />}
-      {kind === 'end' ? <p>{t('Everyone goes on with release {n}.', { n: stays })}</p> : null}
-      {found === undefined || kind === 'end' ? null : <Changed found={found} question={question} prefix={prefix} />}
-      {kind === 'back' || kind === 'record' ? (
+      {action === undefined ? null : <Preview action={action} />}
+      {kind === 'rollback' || kind === 'record' ? (
         <label>
           {t('Why?')}
           <input class="field" name="why" maxLength={WHY_MAX} required={kind === 'record'} placeholder=" " />
@@ -93,47 +101,33 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
   );
 }
 
-interface ChangedProps extends Pick<AskProps, 'prefix' | 'question'> {
-  readonly found: Found;
-}
-
-function Changed({ found: { situation, target }, question, prefix }: ChangedProps): JSX.Element {
-  const present = presentIn(situation);
-  if (target === undefined) {
-    const released = situation.current === undefined ? new Map() : valuesByKey(situation.current, prefix);
-    const keys = drifted(released, present, (a, b) => a === b);
-    return <Differences before={released} after={present} prefix={prefix} keys={keys} />;
+function Preview({ action }: { action: Action }): JSX.Element {
+  const { configuration } = action;
+  const { prefix } = configuration;
+  if (action.kind === 'abort') {
+    return <p>{t('All instances will run release {n}.', { n: getStableRelease(configuration) })}</p>;
   }
-  const { changes, conflicts } = wayBack(situation, target, false);
-  const isForced = question.kind === 'back' && conflicts.length > 0;
-  const keys = isForced ? wayBack(situation, target, true).changes : changes;
+  const current = getCurrentValues(configuration);
+  if (action.kind === 'record') {
+    const stable = decodeValues(configuration.stable, prefix);
+    return <Differences before={stable} after={current} prefix={prefix} keys={diffKeys(stable, current)} />;
+  }
+  const { record } = action.target;
+  const plan = planChanges(configuration, record);
+  const force = action.kind === 'rollback' && plan.conflicts.length > 0;
+  const keys = planChanges(configuration, record, { force }).changes.map(({ key }) => key);
+  const reverted = keys.filter((key) => !plan.changes.some((change) => change.key === key));
   return (
     <>
-      <Differences before={present} after={valuesByKey(target, prefix)} prefix={prefix} keys={keys} />
-      {!isForced ? null : (
+      <Differences before={current} after={decodeValues(record, prefix)} prefix={prefix} keys={keys} />
+      {force ? (
         <label class="tick">
           <input type="checkbox" name="force" required />
           {t('Also take back what was changed without a release: {keys}', {
-            keys: keys
-              .filter((key) => !changes.includes(key))
-              .map((key) => shown(key.slice(prefix.length)))
-              .join(', '),
+            keys: reverted.map((key) => shown(key.slice(prefix.length))).join(', '),
           })}
         </label>
-      )}
+      ) : null}
     </>
   );
-}
-
-async function run({ situation, target }: Found, question: Question, form: FormData): Promise<void> {
-  const why = textIn(form, 'why');
-  const { kind } = question;
-  if (kind === 'everyone' || kind === 'end') await endTrial(situation, target!, kind === 'everyone');
-  else if (kind === 'record') await publish(situation, new Map(), { message: why });
-  else {
-    const wanted = valuesByKey(target!, situation.configuration.prefix);
-    const { changes } = wayBack(situation, target!, form.get('force') === 'on');
-    const edits: Edits = new Map(changes.map((key) => [key, wanted.get(key)]));
-    await publish(situation, edits, { message: why, again: question.release }, { target: target! });
-  }
 }

@@ -1,19 +1,14 @@
 /** How the values of two releases differ, key by key. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import type { Values } from '../../../model/releases/values.ts';
 import { difference } from '../../parts/diff.ts';
 import { DiffLine } from '../../parts/diff-view.tsx';
 import { type Bytes, shown, toText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 
-export type Values = ReadonlyMap<Bytes, Bytes>;
-
 /** Keys whose differences are drawn. */
 const KEYS_MAX = 100;
-
-export function differingKeys(before: Values, after: Values): Bytes[] {
-  return [...new Set([...before.keys(), ...after.keys()])].filter((key) => before.get(key) !== after.get(key)).sort();
-}
 
 export interface DifferencesProps {
   readonly before: Values;

@@ -4,11 +4,11 @@ import { ownPrefixAt } from '../../../model/prefixes.ts';
 import { textIn } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { ONLY_ROSTERCTL, publishCommands } from '../../releases/commands.ts';
-import { configurations } from '../../releases/configurations.ts';
-import { publish, readSituation } from '../../releases/publish.ts';
+import { preconditionFailed } from '../../releases/errors.ts';
+import { publishEdits } from '../../releases/publish.ts';
+import { loadConfiguration } from '../../releases/reader.ts';
 import { address, go } from '../../route.ts';
 import { type Bytes, fromText, shown } from '../../store/bytes.ts';
-import { StoreError } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
 import { WHY_MAX } from './ask.tsx';
 
@@ -24,11 +24,7 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
       commands={(form) => publishCommands(prefixIn(form), undefined, textIn(form, 'why'))}
       onSubmit={async (form) => {
         const prefix = prefixIn(form);
-        refuseOverlap(prefix);
-        const situation = await readSituation(prefix);
-        if (situation.pairs.size === 0)
-          throw refused(t('There are no keys below {prefix}.', { prefix: shown(prefix) }));
-        await publish(situation, new Map(), { message: textIn(form, 'why') });
+        await publishFirst(prefix, textIn(form, 'why'));
         go(address('releases', prefix));
       }}
       onClose={onClose}
@@ -46,17 +42,12 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
   );
 }
 
-const refused = (error: string) => new StoreError(412, { error });
-
-function refuseOverlap(prefix: Bytes): void {
-  const isWithin = (other: Bytes) => other.startsWith(prefix) || prefix.startsWith(other);
+async function publishFirst(prefix: Bytes, message: string): Promise<void> {
   const own = ownPrefixAt(prefix);
-  if (own !== undefined) throw refused(t('Keys below {prefix} are Roster’s own.', { prefix: own }));
-  const other = configurations.value.find((each) => isWithin(each.prefix));
-  if (other === undefined) return;
-  throw refused(
-    t('{prefix} has releases already, and prefixes with releases cannot lie within each other.', {
-      prefix: shown(other.prefix),
-    }),
-  );
+  if (own !== undefined) throw preconditionFailed(t('Keys below {prefix} are Roster’s own.', { prefix: own }));
+  const configuration = await loadConfiguration(prefix);
+  if (configuration.kind !== 'unreleased' && !configuration.isDamaged) {
+    throw preconditionFailed(t('{prefix} already has releases.', { prefix: shown(prefix) }));
+  }
+  await publishEdits(configuration, new Map(), message);
 }

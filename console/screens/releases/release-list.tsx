@@ -1,30 +1,28 @@
 /** All releases that are kept, and the way back to each. */
 import type { JSX } from 'preact';
+import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { personOf } from '../../fleet/problems.ts';
-import type { Released } from '../../releases/configurations.ts';
-import type { PastRelease } from '../../releases/past-releases.ts';
+import type { PastRelease } from '../../releases/reader.ts';
 import { address } from '../../route.ts';
 import { mayWrite } from '../../store/permissions.ts';
 import { number, t } from '../../text/text.ts';
 import { when } from '../../text/when.ts';
 import type { Question } from './ask.tsx';
-import { type Group, triedOn } from './standing.ts';
 
 export interface ReleaseListProps {
-  readonly state: Released;
+  readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
-  readonly groups: readonly Group[];
+  readonly subscribers: readonly Subscriber[];
   readonly chosen: number;
   readonly ask: (question: Question) => void;
 }
 
-export function ReleaseList({ state, releases, groups, chosen, ask }: ReleaseListProps): JSX.Element {
-  const { prefix, record, canary } = state;
+export function ReleaseList({ state, releases, subscribers, chosen, ask }: ReleaseListProps): JSX.Element {
+  const { prefix, record } = state;
   const running = new Map<number, number>();
-  for (const { programs } of groups) {
-    for (const { runs } of programs) running.set(runs, (running.get(runs) ?? 0) + 1);
-  }
-  const mayGoBack = mayWrite(prefix) && canary === undefined;
+  for (const { runs } of subscribers) running.set(runs, (running.get(runs) ?? 0) + 1);
+  const mayRollBack = mayWrite(prefix) && state.kind === 'stable';
   return (
     <table class="rels" onKeyDown={move}>
       <thead>
@@ -56,18 +54,18 @@ export function ReleaseList({ state, releases, groups, chosen, ask }: ReleaseLis
               >
                 {titleOf(release)}
               </a>{' '}
-              <span class="soft">{stateOf(release, state)}</span>
+              <span class="soft">{describeRelease(release, state)}</span>
             </td>
             <td class="by">{personOf(release.by)}</td>
             <td class="soft">{when(release.time)}</td>
             <td class="n">{running.has(release.number) ? number(running.get(release.number)!) : ''}</td>
             <td class="n">
-              {mayGoBack && release.number !== record.release ? (
+              {mayRollBack && release.number !== record.release ? (
                 <button
                   type="button"
                   class="btn small"
                   aria-label={t('Go back to release {n}…', { n: release.number })}
-                  onClick={() => ask({ kind: 'back', release: release.number })}
+                  onClick={() => ask({ kind: 'rollback', release: release.number })}
                 >
                   {t('Go back…')}
                 </button>
@@ -85,18 +83,14 @@ function titleOf({ record: { message, again }, number: n }: PastRelease): string
   return again === undefined ? t('Release {n}', { n }) : t('Back to {n}', { n: again });
 }
 
-function stateOf({ number: n, record }: PastRelease, { record: { release }, canary }: Released): string {
-  const again = record.again === undefined || record.message === '' ? '' : t('release {n} again', { n: record.again });
-  const tried = triedOn(record);
-  const state =
-    n === canary?.release
-      ? t('on trial')
-      : n === release
-        ? t('for everyone')
-        : record.ended === 'back' && tried !== undefined
-          ? t('tried on {some} of {all}, ended', tried)
-          : '';
-  return [again, state].filter((text) => text !== '').join(', ');
+function describeRelease({ number, record }: PastRelease, state: ReleasedState): string {
+  const { again, message, ended, canary = '' } = record;
+  const notes = again === undefined || message === '' ? [] : [t('release {n} again', { n: again })];
+  const [, some, all] = /^(\d+) of (\d+)$/.exec(canary) ?? [];
+  if (number === getCanaryRelease(state)) notes.push(t('in canary'));
+  else if (number === state.record.release) notes.push(t('stable'));
+  else if (ended === 'back' && some && all) notes.push(t('canary on {some} of {all}, aborted', { some, all }));
+  return notes.join(', ');
 }
 
 /** Up and down move between the releases. */

@@ -1,26 +1,28 @@
-/** One release beside another one, and how its trial goes. */
+/** One release compared with another, and the progress of its canary. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { valuesByKey } from '../../../model/releases/released-values.ts';
+import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import { personOf } from '../../fleet/problems.ts';
 import { Menu } from '../../parts/menu.tsx';
-import type { Program, Released } from '../../releases/configurations.ts';
-import type { PastRelease } from '../../releases/past-releases.ts';
+import type { PastRelease } from '../../releases/reader.ts';
 import { address, route } from '../../route.ts';
 import { authorsOf } from '../../store/author.ts';
-import { count, t, time } from '../../text/text.ts';
+import { t, time } from '../../text/text.ts';
 import { when } from '../../text/when.ts';
-import { Differences, differingKeys } from './differences.tsx';
+import { Differences } from './differences.tsx';
+import { formatNames } from './summary.ts';
 
 export interface ReleasePaneProps {
-  readonly state: Released;
+  readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
-  readonly programs: readonly Program[];
+  readonly subscribers: readonly Subscriber[];
   readonly chosen: number;
 }
 
-export function ReleasePane({ state, releases, programs, chosen }: ReleasePaneProps): JSX.Element {
-  const { prefix, canary } = state;
+export function ReleasePane({ state, releases, subscribers, chosen }: ReleasePaneProps): JSX.Element {
+  const { prefix } = state;
   const release = releases.find(({ number }) => number === chosen);
   if (release === undefined) return <section class="pad" />;
   const against = Number(route.value.query.get('against') ?? release.record.on);
@@ -34,7 +36,7 @@ export function ReleasePane({ state, releases, programs, chosen }: ReleasePanePr
         others={others}
         prefix={prefix}
       />
-      {canary?.release === chosen ? <SoFar release={release} programs={programs} /> : null}
+      {getCanaryRelease(state) === chosen ? <CanaryProgress release={release} subscribers={subscribers} /> : null}
     </section>
   );
 }
@@ -48,9 +50,9 @@ interface AgainstProps {
 }
 
 function Against({ prefix, release, other, others }: AgainstProps): JSX.Element {
-  const after = useMemo(() => valuesByKey(release.record, prefix), [release]);
-  const before = useMemo(() => (other === undefined ? new Map() : valuesByKey(other.record, prefix)), [other]);
-  const keys = useMemo(() => differingKeys(before, after), [before, after]);
+  const after = useMemo(() => decodeValues(release.record, prefix), [release]);
+  const before = useMemo(() => decodeValues(other?.record, prefix), [other]);
+  const keys = useMemo(() => diffKeys(before, after), [before, after]);
   const all = new Set([...before.keys(), ...after.keys()]).size;
   return (
     <>
@@ -81,7 +83,7 @@ function Against({ prefix, release, other, others }: AgainstProps): JSX.Element 
   );
 }
 
-/** Refusals that are listed. */
+/** Limit on the listed rejections. */
 const EVENTS_MAX = 12;
 
 interface Event {
@@ -91,27 +93,38 @@ interface Event {
   readonly isBad: boolean;
 }
 
-function SoFar({ release, programs }: { release: PastRelease; programs: readonly Program[] }): JSX.Element {
+function CanaryProgress({
+  release,
+  subscribers,
+}: {
+  release: PastRelease;
+  subscribers: readonly Subscriber[];
+}): JSX.Element {
   const { number, by, time: started } = release;
-  const running = programs.filter(({ runs, refuses }) => runs === number && refuses === undefined);
-  const refusing = programs.filter(({ refuses }) => refuses?.release === number);
-  const times = useTimes([...running, ...refusing]);
-  const events: Event[] = refusing.slice(0, EVENTS_MAX).map(({ name, refuses }) => {
-    return { at: times.get(name) ?? 0, who: name, what: t('refuses it: {why}', { why: refuses!.why }), isBad: true };
+  const running = subscribers.filter(({ runs, rejection }) => runs === number && rejection === undefined);
+  const rejecting = subscribers.filter(({ rejection }) => rejection?.release === number).slice(0, EVENTS_MAX);
+  const times = useReportTimes([...rejecting, ...running]);
+  const events: Event[] = rejecting.map(({ name, rejection }) => {
+    return {
+      at: times.get(name) ?? 0,
+      who: name,
+      what: t('Rejected: {why}', { why: rejection?.why ?? '' }),
+      isBad: true,
+    };
   });
   if (running.length > 0) {
     events.push({
       at: Math.max(...running.map(({ name }) => times.get(name) ?? 0)),
-      who: running.length === 1 ? running[0]!.name : count(running.length, '', '{n} programs'),
-      what: running.length === 1 ? t('runs it') : t('run it'),
+      who: running.length === 1 ? formatNames(running) : t('{n} instances', { n: running.length }),
+      what: t('Running the canary'),
       isBad: false,
     });
   }
   events.sort((a, b) => b.at - a.at);
-  events.push({ at: started, who: personOf(by), what: t('Started the trial'), isBad: false });
+  events.push({ at: started, who: personOf(by), what: t('Started the canary'), isBad: false });
   return (
     <section class="part">
-      <h2>{t('The trial so far')}</h2>
+      <h2>{t('Canary progress')}</h2>
       <ul class="steps">
         {events.map(({ at, who, what, isBad }) => (
           <li key={who}>
@@ -127,13 +140,13 @@ function SoFar({ release, programs }: { release: PastRelease; programs: readonly
 
 const isToday = (ms: number) => new Date(ms).toDateString() === new Date().toDateString();
 
-/** When the programs have told what they run, by their names. */
-function useTimes(programs: readonly Program[]): ReadonlyMap<string, number> {
+/** When each subscriber last reported, by name. */
+function useReportTimes(subscribers: readonly Subscriber[]): ReadonlyMap<string, number> {
   const [times, set] = useState<ReadonlyMap<string, number>>(new Map());
-  const some = programs.slice(0, 100);
+  const some = subscribers.slice(0, 100);
   useEffect(() => {
     let over = false;
-    authorsOf(some.map(({ pair }) => pair)).then(
+    authorsOf(some.map(({ entry }) => entry)).then(
       (authors) => {
         if (!over) set(new Map(some.map(({ name }, i) => [name, authors[i]?.time.getTime() ?? 0])));
       },
@@ -143,6 +156,6 @@ function useTimes(programs: readonly Program[]): ReadonlyMap<string, number> {
     return () => {
       over = true;
     };
-  }, [some.map(({ pair }) => pair.modRevision).join()]);
+  }, [some.map(({ entry }) => entry.modRevision).join()]);
   return times;
 }

@@ -1,19 +1,20 @@
-/** The releases of a configuration: who runs which, the way forth and back, and how they differ. */
-import type { JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+/** The releases of a configuration: which instances run them, their differences, and the actions on them. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import { Said } from '../../fleet/lede.tsx';
 import { Menu } from '../../parts/menu.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
 import {
   configurations,
   configurationsMirror,
+  findSubscribers,
   followConfigurations,
-  followPrograms,
-  programsOf,
-  type Released,
+  followReports,
+  resolveState,
 } from '../../releases/configurations.ts';
 import { address, route } from '../../route.ts';
-import { shown } from '../../store/bytes.ts';
+import { type Bytes, shown } from '../../store/bytes.ts';
 import { mayWrite, writable } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
 import { Ask, type Question } from './ask.tsx';
@@ -21,25 +22,42 @@ import { FirstRelease } from './first-release.tsx';
 import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Runs } from './runs.tsx';
-import { groupsOf, sentenceOf } from './standing.ts';
-import { useDrift, useReleases } from './use-releases.ts';
+import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
+import { type Loaded, useDrift, useReleases } from './use-releases.ts';
 import './releases.css';
 
 export function Screen(): JSX.Element {
   useEffect(followConfigurations, []);
-  useEffect(followPrograms, []);
-  const { chosen } = route.value;
+  useEffect(followReports, []);
   const all = configurations.value;
-  const state = chosen === undefined ? (all.find(({ canary }) => canary !== undefined) ?? all[0]) : find(all, chosen);
-  if (state !== undefined) return <Configuration key={state.prefix} state={state} />;
+  const prefix = route.value.chosen ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
+  if (prefix !== undefined) return <Prefix key={prefix} prefix={prefix} />;
+  return <Frame>{configurationsMirror.state.value === 'reading' ? null : <None />}</Frame>;
+}
+
+function Frame({ children }: { children: ComponentChildren }): JSX.Element {
   return (
     <main id="main" class="releases-screen">
-      {configurationsMirror.state.value === 'reading' ? null : <None />}
+      {children}
     </main>
   );
 }
 
-const find = (all: readonly Released[], prefix: string) => all.find((each) => each.prefix === prefix);
+function Prefix({ prefix }: { prefix: Bytes }): JSX.Element {
+  const loaded = useReleases(prefix);
+  const { status, error } = loaded;
+  const state = resolveState(prefix, status);
+  if (state.kind !== 'unreleased') return <Configuration state={state} loaded={loaded} />;
+  // Only the status distinguishes a prefix without releases from one with damaged records.
+  if (error !== undefined)
+    return (
+      <Frame>
+        <Wrong what={t('The releases could not be read.')} error={error} />
+      </Frame>
+    );
+  const isKnown = status?.kind === 'unreleased' || configurationsMirror.state.value === 'failed';
+  return <Frame>{isKnown ? <None /> : null}</Frame>;
+}
 
 /** Nothing is released yet, or not at this address. */
 function None(): JSX.Element {
@@ -89,24 +107,34 @@ function Prefixes({ name, onNew }: { name: string; onNew: () => void }): JSX.Ele
   );
 }
 
-function Configuration({ state }: { state: Released }): JSX.Element {
-  const { prefix, record, canary } = state;
+function Configuration({
+  state,
+  loaded: { status, releases, error },
+}: {
+  state: ReleasedState;
+  loaded: Loaded;
+}): JSX.Element {
+  const { prefix, record } = state;
   const [question, ask] = useState<Question>();
   const [isNew, setNew] = useState(false);
-  const { releases, error } = useReleases(state);
-  const programs = programsOf(prefix);
-  const groups = useMemo(() => groupsOf(state, programs), [state, programs]);
-  const tried = releases.find(({ number }) => number === canary?.release);
-  const drift = useDrift(state, releases);
-  const { query } = route.value;
-  const chosen = Number(query.get('release') ?? canary?.release ?? record.release);
+  const subscribers = findSubscribers(state);
+  const canary = getCanaryRelease(state);
+  const findRelease = (release: number | undefined) => releases.find(({ number }) => number === release);
+  const drift = useDrift(prefix, findRelease(record.release)?.record);
+  const isDamaged = status?.isDamaged === true;
+  const chosen = Number(route.value.query.get('release') ?? canary ?? record.release);
   return (
-    <main id="main" class="releases-screen">
+    <Frame>
       <section class="lede" aria-label={t('State')}>
         <Prefixes name={shown(prefix)} onNew={() => setNew(true)} />
         <h1>
-          <Said phrase={sentenceOf(state, groups, tried)} />
+          <Said phrase={summarize(state, subscribers, findRelease(canary)?.time)} />
         </h1>
+        {isDamaged ? (
+          <p class="bad">
+            {t('The release records are damaged, so this page may be inaccurate. A new release repairs them.')}
+          </p>
+        ) : null}
         {drift.length === 0 ? null : (
           <p>
             {t('Changed since, without a release: {keys}.', {
@@ -114,52 +142,58 @@ function Configuration({ state }: { state: Released }): JSX.Element {
             })}
           </p>
         )}
-        <Acts state={state} isDrifted={drift.length > 0} ask={ask} />
+        <Actions
+          state={state}
+          isRejected={isCanaryRejected(state, subscribers)}
+          isDrifted={drift.length > 0}
+          isDamaged={isDamaged}
+          ask={ask}
+        />
         {error === undefined ? null : <Wrong what={t('The releases could not be read.')} error={error} />}
       </section>
-      <Runs groups={groups} />
+      <Runs groups={groupSubscribers(state, subscribers)} />
       <div class="two rel">
         <section class="pad" aria-label={t('Releases')}>
-          <ReleaseList state={state} releases={releases} groups={groups} chosen={chosen} ask={ask} />
+          <ReleaseList state={state} releases={releases} subscribers={subscribers} chosen={chosen} ask={ask} />
         </section>
-        <ReleasePane state={state} releases={releases} programs={programs} chosen={chosen} />
+        <ReleasePane state={state} releases={releases} subscribers={subscribers} chosen={chosen} />
       </div>
       {question === undefined ? null : <Ask prefix={prefix} question={question} onClose={() => ask(undefined)} />}
       {isNew ? <FirstRelease onClose={() => setNew(false)} /> : null}
-    </main>
+    </Frame>
   );
 }
 
-interface ActsProps {
-  readonly state: Released;
+interface ActionsProps {
+  readonly state: ReleasedState;
+  readonly isRejected: boolean;
   readonly isDrifted: boolean;
+  readonly isDamaged: boolean;
   readonly ask: (question: Question) => void;
 }
 
-function Acts({ state: { prefix, record, canary }, isDrifted, ask }: ActsProps): JSX.Element | null {
-  if (!mayWrite(prefix)) return null;
-  if (canary !== undefined) {
-    const { release } = canary;
-    return (
-      <div class="acts">
-        <button type="button" class="btn main" onClick={() => ask({ kind: 'everyone', release })}>
-          {t('Give it to everyone…')}
-        </button>
-        <button type="button" class="btn" onClick={() => ask({ kind: 'end', release })}>
-          {t('End the trial…')}
-        </button>
-        <span class="soft">{t('Until then, the others stay on release {n}.', { n: record.release })}</span>
-      </div>
-    );
+function Actions({ state, isRejected, isDrifted, isDamaged, ask }: ActionsProps): JSX.Element | null {
+  const stable = state.record.release;
+  const actions: [label: string, question: Question][] = [];
+  if (state.kind === 'canary') {
+    const { release } = state.canary;
+    actions.push([t('Promote…'), { kind: 'promote', release }], [t('Abort canary…'), { kind: 'abort', release }]);
+    if (isRejected) actions.reverse();
+  } else {
+    if (isDrifted || isDamaged) actions.push([t('Make it a release…'), { kind: 'record' }]);
+    if (isDrifted) actions.push([t('Go back to release {n}…', { n: stable }), { kind: 'rollback', release: stable }]);
   }
-  return isDrifted ? (
+  if (actions.length === 0 || !mayWrite(state.prefix)) return null;
+  return (
     <div class="acts">
-      <button type="button" class="btn main" onClick={() => ask({ kind: 'record' })}>
-        {t('Make it a release…')}
-      </button>
-      <button type="button" class="btn" onClick={() => ask({ kind: 'back', release: record.release })}>
-        {t('Go back to release {n}…', { n: record.release })}
-      </button>
+      {actions.map(([label, question], i) => (
+        <button key={question.kind} type="button" class={i === 0 ? 'btn main' : 'btn'} onClick={() => ask(question)}>
+          {label}
+        </button>
+      ))}
+      {state.kind === 'canary' ? (
+        <span class="soft">{t('The other instances stay on release {n}.', { n: stable })}</span>
+      ) : null}
     </div>
-  ) : null;
+  );
 }

@@ -1,61 +1,57 @@
-/** One mark for each program, grouped by the release that it runs. */
+/** One mark for each subscriber, grouped by the release that it runs. */
 import type { JSX } from 'preact';
-import type { Program } from '../../releases/configurations.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { t } from '../../text/text.ts';
-import { type Group, namesOf } from './standing.ts';
+import { formatNames, type Group } from './summary.ts';
 
 const PITCH = 15;
-/** More programs than these are drawn in proportion. */
+/** More subscribers than these are drawn in proportion. */
 const MARKS_MAX = 48;
 
-const LOOKS = { trial: 'go', everyone: '', other: '', refuses: 'x' } as const;
+const LOOKS = { canary: 'go', stable: '', outdated: '', rejected: 'x' } as const;
 
 export function Runs({ groups }: { groups: readonly Group[] }): JSX.Element | null {
-  const all = groups.reduce((sum, { programs }) => sum + programs.length, 0);
+  const all = groups.reduce((sum, { subscribers }) => sum + subscribers.length, 0);
   if (all === 0) return null;
   const scale = Math.min(1, MARKS_MAX / all);
   return (
     <section class="runs" aria-label={t('Who runs which release')}>
       {groups.map((group) => (
         <div key={`${group.kind} ${group.release}`} class={group.kind}>
-          <Marks n={Math.max(1, Math.round(group.programs.length * scale))} look={LOOKS[group.kind]} />
-          <b class={group.kind === 'refuses' ? 'bad' : ''}>{titleOf(group)}</b>
-          <Said group={group} all={all} />
+          <Marks n={Math.max(1, Math.round(group.subscribers.length * scale))} look={LOOKS[group.kind]} />
+          <b class={group.kind === 'rejected' ? 'bad' : ''}>{formatTitle(group)}</b>
+          <Details group={group} all={all} />
         </div>
       ))}
     </section>
   );
 }
 
-function titleOf({ kind, release, programs }: Group): string {
-  if (kind === 'trial') return t('{release}, on trial', { release });
-  if (kind === 'everyone') return t('{release}, for everyone', { release });
-  if (kind === 'refuses') {
-    return programs.length === 1
-      ? t('1 refuses {release}', { release })
-      : t('{n} refuse {release}', { n: programs.length, release });
-  }
+function formatTitle({ kind, release, subscribers }: Group): string {
+  if (kind === 'canary') return t('{release}, in canary', { release });
+  if (kind === 'stable') return t('{release}, stable', { release });
+  if (kind === 'rejected') return t('{release}, rejected by {n}', { release, n: subscribers.length });
   return release === 0 ? t('No release') : t('Still {release}', { release });
 }
 
-/** Programs of one kind mostly refuse for one reason. */
+/** Instances of one service usually reject a release for the same reason. */
 const REASONS_MAX = 3;
 
-function Said({ group: { kind, programs }, all }: { group: Group; all: number }): JSX.Element {
-  if (kind === 'everyone') return <p>{t('{n} of {all}', { n: programs.length, all })}</p>;
-  if (kind !== 'refuses') return <p>{namesOf(programs)}</p>;
-  const reasons = new Map<string, Program[]>();
-  for (const program of programs) {
-    const reason = `${program.runs} ${program.refuses!.why}`;
-    reasons.set(reason, [...(reasons.get(reason) ?? []), program]);
+function Details({ group: { kind, subscribers }, all }: { group: Group; all: number }): JSX.Element {
+  if (kind === 'stable') return <p>{t('{n} of {all}', { n: subscribers.length, all })}</p>;
+  if (kind !== 'rejected') return <p>{formatNames(subscribers)}</p>;
+  const byReason = new Map<string, Subscriber[]>();
+  for (const subscriber of subscribers) {
+    const { runs, rejection } = subscriber;
+    const stays = runs === 0 ? '' : ` ${t('Still on release {release}.', { release: runs })}`;
+    const reason = `${rejection?.why.replace(/\.$/, '')}.${stays}`;
+    byReason.set(reason, [...(byReason.get(reason) ?? []), subscriber]);
   }
   return (
     <>
-      {[...reasons.values()].slice(0, REASONS_MAX).map((those) => {
-        const { runs, refuses, name } = those[0]!;
-        const stays = runs === 0 ? '' : ` ${t('Still on release {release}.', { release: runs })}`;
-        return <p key={name}>{`${namesOf(those)}: ${refuses!.why.replace(/\.$/, '')}.${stays}`}</p>;
-      })}
+      {[...byReason].slice(0, REASONS_MAX).map(([reason, rejecting]) => (
+        <p key={reason}>{`${formatNames(rejecting)}: ${reason}`}</p>
+      ))}
     </>
   );
 }

@@ -1,60 +1,62 @@
-/** Reads the releases of the open configuration, and what has changed since the last one. */
+/** Loads what the screen shows of one configuration, and loads it again when its records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { drifted, valuesByKey } from '../../../model/releases/released-values.ts';
-import type { Released } from '../../releases/configurations.ts';
-import { type PastRelease, readAllReleases } from '../../releases/past-releases.ts';
+import { findDrift } from '../../../model/releases/plan.ts';
+import type { ReleaseStatus } from '../../../model/releases/reader.ts';
+import type { ReleaseRecord } from '../../../model/releases/release.ts';
+import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
+import { configurationsMirror } from '../../releases/configurations.ts';
+import { type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
 
-/** Pairs that one request reads. */
+/** Pairs per request. */
 const PAGE = 500;
 
-/** The latest first. */
-export function useReleases({ prefix, record, canary }: Released): {
+export interface Loaded {
+  /** Undefined until the first load. */
+  readonly status: ReleaseStatus | undefined;
+  /** Newest first. */
   readonly releases: readonly PastRelease[];
   readonly error: unknown;
-} {
-  const [releases, set] = useState<readonly PastRelease[]>([]);
-  const [error, setError] = useState<unknown>();
-  const version = JSON.stringify([record, canary]);
-  useEffect(() => {
-    let over = false;
-    const found = new Map<number, PastRelease>();
-    const add = (some: readonly PastRelease[]) => {
-      for (const release of some) found.set(release.number, release);
-      // Those of the last time stay until they are read anew.
-      set((before) => {
-        const all = new Map([...before.map((each) => [each.number, each] as const), ...found]);
-        return [...all.values()].sort((a, b) => b.number - a.number);
-      });
-    };
-    readAllReleases(prefix, add, () => over).then(
-      () => {
-        if (over) return;
-        set([...found.values()]);
-        setError(undefined);
-      },
-      (reason) => {
-        if (!over) setError(reason);
-      },
-    );
-    return () => {
-      over = true;
-    };
-  }, [prefix, version]);
-  return { releases, error };
 }
 
-/** Keys that were changed without a release. */
-export function useDrift({ prefix, record }: Released, releases: readonly PastRelease[]): readonly Bytes[] {
+export function useReleases(prefix: Bytes): Loaded {
+  const [status, setStatus] = useState<ReleaseStatus>();
+  const [releases, setReleases] = useState<readonly PastRelease[]>([]);
+  const [error, setError] = useState<unknown>();
+  const { value: pairs } = configurationsMirror.pairs;
+  const revisions = [configurationKey(prefix), canaryKey(prefix)].map((key) => pairs.get(key)?.modRevision);
+  useEffect(() => {
+    let isObsolete = false;
+    const load = async () => {
+      const current = await reader.readStatus(prefix);
+      if (isObsolete) return;
+      setStatus(current);
+      const loaded: PastRelease[] = [];
+      for await (const page of pagePastReleases(prefix)) {
+        if (isObsolete) return;
+        loaded.push(...page);
+        // Older releases from the previous load stay visible until their page arrives.
+        const oldest = loaded.at(-1)?.number ?? Number.POSITIVE_INFINITY;
+        const newer = [...loaded];
+        setReleases((before) => [...newer, ...before.filter(({ number }) => number < oldest)]);
+      }
+      if (isObsolete) return;
+      setReleases(loaded);
+      setError(undefined);
+    };
+    load().catch((reason: unknown) => isObsolete || setError(reason));
+    return () => {
+      isObsolete = true;
+    };
+  }, [prefix, ...revisions]);
+  return { status, releases, error };
+}
+
+export function useDrift(prefix: Bytes, stable: ReleaseRecord | undefined): readonly Bytes[] {
   const mirror = useMemo(() => new Mirror(PAGE), [prefix]);
   useEffect(() => mirror.follow([prefix]), [mirror]);
-  const current = releases.find(({ number }) => number === record.release);
-  const released = useMemo(() => current && valuesByKey(current.record, prefix), [current]);
-  const { value: pairs } = mirror.pairs;
-  return useMemo(() => {
-    if (released === undefined || mirror.state.value !== 'ready') return [];
-    const present = new Map(Array.from(pairs, ([key, { value }]) => [key, value]));
-    return drifted(released, present, (a, b) => a === b);
-  }, [released, pairs, mirror.state.value]);
+  const { value: entries } = mirror.pairs;
+  const isReady = mirror.state.value === 'ready';
+  return useMemo(() => (isReady ? findDrift({ prefix, stable, entries }) : []), [stable, entries, isReady]);
 }

@@ -4,14 +4,15 @@ import type { Author } from '../../client/index.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
+import { findDrift } from '../../model/releases/plan.ts';
+import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import type { Context } from '../context.ts';
 import { keyJson } from '../output/text.ts';
 import { shownWho, wrapped } from '../past/history-table.ts';
 import { shortTime } from '../past/time.ts';
 import { shownKey } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
-import { driftOf, situationOf } from './release-plan.ts';
-import { configurationOf, releasesOf } from './releases.ts';
+import { hasReleases, loadConfiguration, openReader } from './releases.ts';
 
 interface Row {
   readonly release: number;
@@ -28,29 +29,29 @@ const GAP = '  ';
 /** Returns false, and prints nothing, if the prefix has no releases, or the user may not read them. */
 export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
   try {
-    if ((await configurationOf(context, prefix)).record === undefined) return false;
+    if (!(await hasReleases(context, prefix))) return false;
   } catch (error) {
     if (error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED) return false;
     throw error;
   }
-  const situation = await situationOf(context, prefix);
-  const found = await releasesOf(context, prefix, situation.configuration.revision);
+  const configuration = await loadConfiguration(context, prefix);
+  const found = await openReader(context).readHistory(prefix, configuration.revision);
   const authors = await authorsOf(
     context.client,
-    // The end of a trial writes the record again, perhaps by somebody else.
-    found.map(([, , { key, create_revision }]) => ({ key, mod_revision: create_revision })),
+    found.map(({ creation }) => ({ key: creation.key, mod_revision: creation.modRevision })),
     context.call,
   );
-  const rows = found.map(([release, { message, by, at, again, canary = '', ended }], i): Row => {
+  const rows = found.map(({ number: release, record }, i): Row => {
+    const { message, by, at, again, canary = '', ended } = record;
     const known = authors[i]!;
     // Another store than Roster knows only what the record says.
     const author = known.time === undefined ? { ...known, time: new Date(at), name: by, kind: 'claimed' } : known;
-    const current = release === situation.configuration.record!.release;
-    const isTried = situation.configuration.canary?.release === release;
-    const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isTried ? '' : ', ended'}`;
+    const current = release === getStableRelease(configuration);
+    const isCanary = getCanaryRelease(configuration) === release;
+    const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isCanary ? '' : ', ended'}`;
     return { release, author: author as Author, message, again, current, only };
   });
-  const drifted = driftOf(situation);
+  const drifted = findDrift(configuration);
   if (context.globals.format === 'json') printJson(context, prefix, rows, drifted);
   else printTable(context, prefix, rows, drifted);
   return true;

@@ -1,26 +1,24 @@
-/**
- * Tells the store which releases this program runs, with one key for all of its configurations. It is written only when
- * something changes.
- */
+/** Reports which releases an application runs, in one key for all its configurations. Writes only changes. */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { PROGRAMS_PREFIX, type ProgramRecord, REFUSAL_TEXT_MAX, type Refusal } from '../../model/releases/program.ts';
+import type { Outcome } from '../../model/releases/assignment.ts';
+import type { Instance } from '../../model/releases/canary.ts';
+import { type ApplicationReport, PROGRAMS_PREFIX, type Rejection } from '../../model/releases/report.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';
-import type { Instance } from './canary.ts';
 
 const TTL_SECONDS = 30;
-/** Programs that learn of a release together report it within this time. */
+/** Instances that learn of a release together report it within this time. */
 const SPREAD_MS = 2_000;
 
-/** One for each client and name of a program. */
-const reports = new WeakMap<KeyCalls, Map<string, ProgramReport>>();
+/** One for each client and instance name. */
+const reports = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
 
-export class ProgramReport {
+export class ReleaseReporter {
   readonly #client: KeyCalls;
   readonly #instance: Instance;
   readonly #runs = new Map<string, number>();
-  readonly #refuses = new Map<string, Refusal>();
+  readonly #rejections = new Map<string, Rejection>();
   readonly #ended = new AbortController();
   #users = 0;
   #kept: KeptKey | undefined;
@@ -32,21 +30,20 @@ export class ProgramReport {
   }
 
   /** Must be closed as often as it was opened. */
-  static open(client: KeyCalls, instance: Instance): ProgramReport {
-    const known = reports.get(client) ?? new Map<string, ProgramReport>();
+  static open(client: KeyCalls, instance: Instance): ReleaseReporter {
+    const known = reports.get(client) ?? new Map<string, ReleaseReporter>();
     reports.set(client, known);
-    const report = known.get(instance.name) ?? new ProgramReport(client, instance);
+    const report = known.get(instance.name) ?? new ReleaseReporter(client, instance);
     known.set(instance.name, report);
     report.#users++;
     return report;
   }
 
-  /** `runs` undefined: the program goes on with what it ran before. */
-  tell(prefix: string, runs: number | undefined, refusal: Refusal | undefined): void {
+  update(prefix: string, { runs, rejection }: Outcome): void {
     const before = this.#content();
     if (runs !== undefined) this.#runs.set(prefix, runs);
-    if (refusal === undefined) this.#refuses.delete(prefix);
-    else this.#refuses.set(prefix, { ...refusal, why: refusal.why.slice(0, REFUSAL_TEXT_MAX) });
+    if (rejection === undefined) this.#rejections.delete(prefix);
+    else this.#rejections.set(prefix, rejection);
     if (this.#content() !== before || this.#kept === undefined) void this.#write();
   }
 
@@ -58,9 +55,9 @@ export class ProgramReport {
 
   #content(): string {
     const { labels } = this.#instance;
-    const record: ProgramRecord = {
+    const record: ApplicationReport = {
       runs: Object.fromEntries(this.#runs),
-      refuses: Object.fromEntries(this.#refuses),
+      refuses: Object.fromEntries(this.#rejections),
       labels,
     };
     return JSON.stringify(record);
@@ -85,5 +82,5 @@ export class ProgramReport {
 
 function warn(error: Error): void {
   if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return;
-  process.emitWarning(`the store does not tell which release this program runs: ${error.message}`, 'RosterWarning');
+  process.emitWarning(`cannot report which release this instance runs: ${error.message}`, 'RosterWarning');
 }

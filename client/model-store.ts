@@ -1,0 +1,76 @@
+/** The model's store interface over a client. */
+import { GrpcStatus, RosterError } from '../core/errors.ts';
+import { type ByteString, fromByteString, toByteString } from '../core/util/bytes.ts';
+import { defaults } from '../core/wire/binary.ts';
+import {
+  Compare,
+  CompareResult,
+  CompareTarget,
+  DeleteRangeRequest,
+  type KeyValue,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+} from '../core/wire/messages.ts';
+import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../model/store.ts';
+import type { CallOptions, EtcdClient } from './api.ts';
+import { prefixRange } from './key.ts';
+import { readPages } from './pages.ts';
+
+type Client = Pick<EtcdClient, 'range' | 'txn'>;
+
+export class ClientStore implements Store {
+  readonly #client: Client;
+  readonly #call: CallOptions;
+
+  constructor(client: Client, call: CallOptions = {}) {
+    this.#client = client;
+    this.#call = call;
+  }
+
+  async get(keys: readonly ByteString[], revision = 0): Promise<Lookup> {
+    const success = keys.map((key) => ({ request_range: { ...defaults(RangeRequest), key, revision } }));
+    const { header, responses } = await this.#client.txn({ success }, this.#call);
+    const entries = responses.map(({ response_range }) => response_range?.kvs.map(toEntry)[0]);
+    return { entries, revision: header?.revision ?? 0 };
+  }
+
+  async *list(prefix: ByteString, options: ListOptions = {}): AsyncGenerator<Entry[], void> {
+    const pages = readPages(this.#client, prefixRange(fromByteString(prefix)), { ...options, ...this.#call });
+    for await (const { kvs } of pages) yield kvs.map(toEntry);
+  }
+
+  async commit({ conditions, writes }: Transaction): Promise<boolean> {
+    const request = { compare: conditions.map(toCompare), success: writes.map(toOperation) };
+    return (await this.#client.txn(request, this.#call)).succeeded;
+  }
+
+  async validate(writes: readonly Write[]): Promise<void> {
+    // The store checks both branches, and without conditions this one never runs.
+    await this.#client.txn({ failure: writes.map(toOperation) }, this.#call);
+  }
+
+  isPermissionDenied(error: unknown): error is Error {
+    return error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;
+  }
+}
+
+export function toEntry({ key, value, create_revision, mod_revision }: KeyValue): Entry {
+  return { key, value: toByteString(value), createRevision: create_revision, modRevision: mod_revision };
+}
+
+function toCompare({ key, isPrefix, operator, modRevision }: Condition): Compare {
+  return {
+    ...defaults(Compare),
+    ...(isPrefix ? prefixRange(fromByteString(key)) : { key }),
+    target: CompareTarget.values.MOD,
+    result: operator === 'equals' ? CompareResult.values.EQUAL : CompareResult.values.LESS,
+    mod_revision: modRevision,
+  };
+}
+
+function toOperation({ key, value, lease = 0n }: Write): RequestOp {
+  if (value === undefined) return { request_delete_range: { ...defaults(DeleteRangeRequest), key } };
+  const leasing = lease === 'keep' ? { ignore_lease: true } : { lease };
+  return { request_put: { ...defaults(PutRequest), key, value: fromByteString(value), ...leasing } };
+}

@@ -1,0 +1,39 @@
+/** The console's wording of the model's release errors. */
+import { ReleaseError } from '../../model/releases/errors.ts';
+import { shown } from '../store/bytes.ts';
+import { StoreError } from '../store/session.ts';
+import { size, t } from '../text/text.ts';
+
+export const preconditionFailed = (error: string): StoreError => new StoreError(412, { error });
+
+/** Rethrows a ReleaseError as a translated StoreError, and other errors unchanged. */
+export function rethrowForUser(error: unknown): never {
+  throw error instanceof ReleaseError ? preconditionFailed(describeError(error)) : error;
+}
+
+function describeError({ prefix, problem }: ReleaseError): string {
+  const name = { prefix: shown(prefix) };
+  switch (problem.kind) {
+    case 'no-keys':
+      return t('There are no keys under {prefix}.', name);
+    case 'overlap':
+      return t('{prefix} already has releases, and configurations cannot be nested.', { prefix: shown(problem.other) });
+    case 'too-large-to-read':
+      return t('{prefix} has more than {max} of values.', { ...name, max: size(problem.max) });
+    case 'too-large':
+      return t('The values total {size}; a release is limited to {max}.', {
+        size: size(problem.bytes),
+        max: size(problem.max),
+      });
+    case 'too-many-changes':
+      return t('This changes {n} keys; a release is limited to {max}.', { n: problem.changes, max: problem.max });
+    case 'canary-in-progress':
+      return t('Canary in progress for release {n}. Promote or abort it first.', { n: problem.canary });
+    case 'no-stable-release':
+      return t('A canary needs a stable release. Publish one first.');
+    case 'no-subscribers':
+      return t('No instance is subscribed to {prefix}.', name);
+    case 'no-match':
+      return t('No instance matches {label}.', { label: problem.label });
+  }
+}

@@ -1,0 +1,83 @@
+/** Groups the subscribers of a configuration by release, and sums them up in a headline. */
+import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
+import { canaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
+import { type Phrase, phrase } from '../../fleet/phrase.ts';
+import { list, t } from '../../text/text.ts';
+import { when } from '../../text/when.ts';
+
+/** In display order. */
+const KINDS = ['canary', 'stable', 'outdated', 'rejected'] as const;
+
+export interface Group {
+  readonly kind: (typeof KINDS)[number];
+  /** The release that the subscribers run or, for `rejected`, reject. */
+  readonly release: number;
+  readonly subscribers: readonly Subscriber[];
+}
+
+export function groupSubscribers(state: ReleasedState, subscribers: readonly Subscriber[]): readonly Group[] {
+  const groups = new Map<string, Group & { subscribers: Subscriber[] }>();
+  for (const subscriber of subscribers) {
+    const kind = classify(state, subscriber);
+    const release = subscriber.rejection?.release ?? subscriber.runs;
+    const group = groups.get(`${kind} ${release}`) ?? { kind, release, subscribers: [] };
+    group.subscribers.push(subscriber);
+    groups.set(`${kind} ${release}`, group);
+  }
+  return [...groups.values()].sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || b.release - a.release);
+}
+
+function classify(state: ReleasedState, { runs, rejection }: Subscriber): Group['kind'] {
+  if (rejection !== undefined) return 'rejected';
+  if (runs === getCanaryRelease(state)) return 'canary';
+  return runs === state.record.release ? 'stable' : 'outdated';
+}
+
+export function isCanaryRejected(state: ReleasedState, subscribers: readonly Subscriber[]): boolean {
+  return state.kind === 'canary' && canaryFailure(state, subscribers)?.kind === 'rejected';
+}
+
+const NAMES_MAX = 4;
+
+export function formatNames(subscribers: readonly Subscriber[]): string {
+  const names = subscribers.slice(0, NAMES_MAX).map(({ name }) => name);
+  const more = subscribers.length - names.length;
+  return list(more === 0 ? names : [...names, t('{n} more', { n: more })]);
+}
+
+/** `canarySince`: when the canary started, once its release has been read. */
+export function summarize(
+  state: ReleasedState,
+  subscribers: readonly Subscriber[],
+  canarySince: number | undefined,
+): Phrase {
+  const canary = getCanaryRelease(state);
+  const time = canarySince === undefined ? undefined : when(canarySince);
+  // During a canary, only its own rejections decide the next step.
+  const rejected = groupSubscribers(state, subscribers).find(
+    ({ kind, release }) => kind === 'rejected' && release === (canary ?? release),
+  );
+  if (rejected !== undefined) return summarizeRejection(rejected, time);
+  const release = canary ?? state.record.release;
+  const due = subscribers.filter((subscriber) => subscriber.due === release);
+  const values = { release, n: due.filter(({ runs }) => runs === release).length, all: due.length };
+  if (canary !== undefined) {
+    return time === undefined || due.length === 0
+      ? phrase(t('Release {release} is in canary.'), values)
+      : phrase(t('Release {release} has been in canary since {time}, running on {n}/{all} canary instances.'), {
+          ...values,
+          time,
+        });
+  }
+  return due.length === 0
+    ? phrase(t('Release {release} is stable.'), values)
+    : phrase(t('Release {release} is stable, running on {n}/{all} instances.'), values);
+}
+
+function summarizeRejection({ release, subscribers }: Group, time: string | undefined): Phrase {
+  const n = subscribers.length;
+  const who = n === 1 ? formatNames(subscribers) : t('{n} instances', { n });
+  return time === undefined
+    ? phrase(t('*{who} rejected release {release}.*'), { who, release })
+    : phrase(t('*{who} rejected release {release}*, in canary since {time}.'), { who, release, time });
+}

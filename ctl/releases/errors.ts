@@ -1,0 +1,66 @@
+/** rosterctl's wording of the model's release errors. */
+import { ReleaseError } from '../../model/releases/errors.ts';
+import { CommandError, Exit } from '../context.ts';
+import { humanBytes } from '../output/text.ts';
+import { shownKey } from '../state/change-text.ts';
+import { plural } from '../state/plan.ts';
+
+interface Wording {
+  readonly message: string;
+  readonly hint?: string;
+  readonly exitCode?: number;
+}
+
+/** Rethrows a ReleaseError as a CommandError, and other errors unchanged. */
+export function rethrowForUser(error: unknown): never {
+  if (!(error instanceof ReleaseError)) throw error;
+  const { message, hint, exitCode } = describeError(error);
+  const failure = new CommandError(message, exitCode);
+  failure.hint = hint;
+  throw failure;
+}
+
+function describeError({ prefix, problem }: ReleaseError): Wording {
+  const name = shownKey(prefix);
+  switch (problem.kind) {
+    case 'no-keys':
+      return { message: `there are no keys under ${name}`, exitCode: Exit.INVALID_INPUT };
+    case 'overlap':
+      return {
+        message: `${name} overlaps ${shownKey(problem.other)}, which has releases`,
+        hint: `publish ${shownKey(problem.other)}, or use prefixes that are not nested`,
+      };
+    case 'too-large-to-read':
+      return { message: `cannot read ${name}: it has more than ${humanBytes(problem.max)} of values` };
+    case 'too-large':
+      return {
+        message: `${name} has ${humanBytes(problem.bytes)} of values: a release is limited to ${humanBytes(problem.max)}`,
+        hint: 'publish its subdirectories as separate configurations',
+      };
+    case 'too-many-changes':
+      return {
+        message: `${plural(problem.changes, 'change')}: a release is limited to ${problem.max}`,
+        hint: 'make them with rosterctl apply without -m, then record them: rosterctl config publish PREFIX -m WHY',
+      };
+    case 'canary-in-progress':
+      return {
+        message: `canary in progress for release ${problem.canary} of ${name}: nothing was changed`,
+        hint: `promote it (publish ${name}@${problem.canary}) or abort it (publish ${name}@${problem.stable})`,
+      };
+    case 'no-stable-release':
+      return {
+        message: `a canary needs a stable release, and ${name} has none`,
+        hint: `publish the current values first: rosterctl config publish ${name} -m WHY`,
+      };
+    case 'no-subscribers':
+      return {
+        message: `no instance is subscribed to ${name}: nothing was published`,
+        hint: 'a canary must report its name: client.config(PREFIX, { instance: NAME }), roster confd --publish state',
+      };
+    case 'no-match':
+      return {
+        message: `none of ${plural(problem.subscribers, 'instance')} has ${problem.label}: nothing was published`,
+        exitCode: Exit.INVALID_INPUT,
+      };
+  }
+}

@@ -1,0 +1,110 @@
+/** What `config publish` prints. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
+import type { CanarySelection } from '../../model/releases/canary.ts';
+import type { Change, Plan } from '../../model/releases/plan.ts';
+import type { Context } from '../context.ts';
+import { keyJson } from '../output/text.ts';
+import { changeJson, changeLines, shownKey } from '../state/change-text.ts';
+import { DIFFERS, plural, widthOf } from '../state/plan.ts';
+import { showConflicts } from '../apply/conflicts.ts';
+import type { Change as PairChange } from '../state/changes.ts';
+import { toPair } from './releases.ts';
+
+export interface PrintFlags {
+  keysOnly?: boolean;
+  /** The changes have been shown before. */
+  known?: boolean;
+}
+
+export type Outcome =
+  | { kind: 'unchanged'; release: number }
+  /** `keys`: number of keys, for a release without changes. */
+  | { kind: 'stable'; release: number; plan: Plan; keys: number; again: number | undefined }
+  | { kind: 'canary'; release: number; plan: Plan; selection: CanarySelection; stable: number }
+  | { kind: 'aborted'; release: number; canary: number };
+
+const NAMES_MAX = 10;
+
+export function showPlanned(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
+  context.exitCode = DIFFERS;
+  if (context.globals.format === 'json') {
+    printJson(context, prefix, { release: null, names: [], plan }, flags);
+    return;
+  }
+  printChanges(context, plan, flags);
+  showDriftConflicts(context, plan, flags);
+  context.print('Plan only: nothing was changed.');
+}
+
+export function showDriftConflicts(context: Context, plan: Plan, flags: PrintFlags): void {
+  const conflicts = plan.conflicts.map((change) => ({
+    change: toPairChange(change),
+    why: 'was changed without a release',
+  }));
+  showConflicts(context, conflicts, flags);
+}
+
+/** The form in which rosterctl prints and validates changes. */
+export function toPairChange({ key, before, value }: Change): PairChange {
+  const after = value === undefined ? undefined : { ...toPair(key, value), lease: undefined };
+  return { key, before: before && toPair(key, before.value), after };
+}
+
+export function showOutcome(context: Context, prefix: ByteString, outcome: Outcome, flags: PrintFlags): void {
+  const { release } = outcome;
+  const plan = 'plan' in outcome ? outcome.plan : undefined;
+  if (context.globals.format === 'json') {
+    printJson(
+      context,
+      prefix,
+      { release, names: outcome.kind === 'canary' ? outcome.selection.names : [], plan },
+      flags,
+    );
+    return;
+  }
+  if (plan !== undefined && flags.known !== true) printChanges(context, plan, flags);
+  for (const line of linesOf(shownKey(prefix), outcome)) context.print(line);
+}
+
+function linesOf(prefix: string, outcome: Outcome): string[] {
+  const { kind, release } = outcome;
+  if (kind === 'unchanged') return [`Nothing to publish: release ${release} has these values, and everyone runs it.`];
+  if (kind === 'aborted')
+    return [`The trial of release ${outcome.canary} has ended: everyone runs release ${release}.`];
+  if (kind === 'stable') {
+    const { plan, keys, again } = outcome;
+    const same = again === undefined ? '' : ` (release ${again} again)`;
+    const what =
+      plan.changes.length === 0 && keys > 0 && same === '' ? `${plural(keys, 'key')}, as they are` : 'for everyone';
+    // A mistyped prefix shows.
+    const isNew = release === 1 && keys === 0 ? [`There were no keys below ${prefix} before.`] : [];
+    return [`Release ${release} of ${prefix}${same}: ${what}.`, ...isNew];
+  }
+  const { stable } = outcome;
+  const { names, size } = outcome.selection;
+  const shown = names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
+  return [
+    `Release ${release} of ${prefix}: for ${size} programs (${shown}). The others stay on release ${stable}.`,
+    `  for everyone:  rosterctl config publish ${prefix}@${release}`,
+    `  back:          rosterctl config publish ${prefix}@${stable}`,
+  ];
+}
+
+function printChanges(context: Context, { changes, drift }: Plan, { keysOnly }: PrintFlags): void {
+  const width = widthOf(context);
+  for (const line of changes.flatMap((change) => changeLines(toPairChange(change), width, keysOnly)))
+    context.print(line);
+  if (drift.length === 0) return;
+  context.print(`Changed without a release, and part of this one: ${drift.map(shownKey).join(', ')}`);
+}
+
+function printJson(
+  context: Context,
+  prefix: ByteString,
+  { release, names, plan }: { release: number | null; names: readonly string[]; plan: Plan | undefined },
+  { keysOnly }: PrintFlags,
+): void {
+  const changes = (plan?.changes ?? []).map((change) => changeJson(toPairChange(change), keysOnly));
+  context.print(JSON.stringify({ prefix: keyJson(byteStringToText(prefix)), release, canary: names, changes }));
+}

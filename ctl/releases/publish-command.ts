@@ -1,0 +1,72 @@
+/** config publish: releases the keys below a prefix, with changes or as they are, for everyone or for a few first. */
+import type { Command } from 'commander';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { ownPrefixAt } from '../../model/prefixes.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { takesBytes } from '../input.ts';
+import { unsupported } from '../output/print.ts';
+import { shownKey } from '../state/change-text.ts';
+import { autoPromote, checkAutoPromote } from './auto-promote.ts';
+import { type EditFlags, readEdits } from './edits.ts';
+import { refuseMistyped } from './mistyped.ts';
+import { type PublishFlags, publish } from './publish.ts';
+import { parsePlace } from './releases.ts';
+
+interface CommandFlags extends EditFlags, PublishFlags {
+  everyoneAfter?: string;
+}
+
+export function addPublishCommand(config: Command, context: Context): void {
+  takesBytes(config.command('publish [args...]'), { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
+    .usage('<prefix>[@N] [NAME=VALUE]... -m <why> [options]')
+    .description('Publishes the keys below a prefix as a numbered release')
+    .option('--delete <name>', 'delete an option; can be repeated', (name, names: string[]) => [...names, name], [])
+    .option('--from <prefix>', 'copy options with these names from there; db/* is all below db/')
+    .option('--canary <which>', 'only for some programs: 2, 10%, zone=a or instance=web-2')
+    .option('--everyone-after <time>', 'then for everyone, such as 10m, or for nobody if one refuses it')
+    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
+    .option('--force', 'with @N: also undo what was changed without a release')
+    .option('--keys-only', 'show no values, which may be secrets')
+    .addHelpText(
+      'after',
+      `
+A release is a copy of all values, with who published it, when and why. The keys
+stay what they are for every client. <prefix>@N, such as /config/web/@2, is
+release N: publish it, and everyone runs its values.
+
+Examples:
+  $ rosterctl config publish /config/web/ -m "First release"
+  $ rosterctl config publish /config/web/ port=9090 db/pool=20 -m "More load"
+  $ rosterctl config publish /config/web/ db/pool=50 -m Sale --canary 10%
+  $ rosterctl config publish /config/web/@1 -m "Port 9090 is blocked"
+  $ rosterctl config publish /config/web/ --from /config/test/ 'db/*' -m Sale`,
+    )
+    .action((args: string[], flags: CommandFlags) => runPublish(context, args, flags));
+}
+
+async function runPublish(context: Context, args: readonly string[], flags: CommandFlags): Promise<void> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  const [name, ...options] = args;
+  if (name === undefined) throw new CommandError('config publish needs a prefix', Exit.BAD_ARGUMENTS);
+  const place = parsePlace(name);
+  refuseOwnKeys(place.prefix);
+  const isRepeat = place.release !== undefined;
+  if (isRepeat && options.length + flags.delete.length > 0) {
+    throw new CommandError(`${name} is published as it is: make changes in another release`, Exit.BAD_ARGUMENTS);
+  }
+  checkAutoPromote(flags);
+  if (!isRepeat) await refuseMistyped(context, name);
+  const edits = isRepeat ? new Map() : await readEdits(context, place.prefix, options, flags);
+  const start = (lease: bigint) => publish(context, { place, edits, flags, lease });
+  if (flags.everyoneAfter === undefined || flags.plan === true) await start(0n);
+  else await autoPromote(context, place.prefix, flags.everyoneAfter, start);
+}
+
+/** Throws a CommandError for a prefix with keys that Roster's programs write. */
+function refuseOwnKeys(prefix: ByteString): void {
+  const own = ownPrefixAt(prefix);
+  if (own === undefined) return;
+  const name = prefix === '' ? 'all keys' : shownKey(prefix);
+  throw new CommandError(`${name}: keys below ${own} are Roster's own and have no releases`, Exit.BAD_ARGUMENTS);
+}

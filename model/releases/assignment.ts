@@ -1,0 +1,62 @@
+/** The instance's side: which release it should run, with which values, and what it reports afterward. */
+import type { ByteText } from '../byte-text.ts';
+import type { Store } from '../store.ts';
+import { type Instance, isCanary } from './canary.ts';
+import { parseRelease } from './release.ts';
+import { releaseKey } from './key-layout.ts';
+import type { Rejection } from './report.ts';
+import { getStableRelease, type ReleaseState } from './state.ts';
+import { decodeValues, type Values } from './values.ts';
+
+const REJECTION_LENGTH_MAX = 200;
+
+export interface Assignment {
+  /** The release that the keys hold; 0 for none. */
+  readonly stable: number;
+  /** Set if this instance should use the canary's values instead of the keys. */
+  readonly canary: number | undefined;
+}
+
+export function assignRelease(state: ReleaseState, instance: Instance): Assignment {
+  const isSelected = state.kind === 'canary' && isCanary(state.canary, state.prefix, instance);
+  return { stable: getStableRelease(state), canary: isSelected ? state.canary.release : undefined };
+}
+
+export type LoadedRelease =
+  | { readonly kind: 'loaded'; readonly values: Values }
+  | { readonly kind: 'unreadable'; readonly why: string };
+
+/** An instance rejects an unreadable canary. Errors that a retry may fix are thrown. */
+export async function loadRelease(store: Store, prefix: ByteText, release: number): Promise<LoadedRelease> {
+  try {
+    const [entry] = (await store.get([releaseKey(prefix, release)])).entries;
+    const record = entry && parseRelease(entry.value);
+    if (record === undefined) return { kind: 'unreadable', why: `release ${release} is missing or damaged` };
+    return { kind: 'loaded', values: decodeValues(record, prefix) };
+  } catch (error) {
+    if (store.isPermissionDenied(error)) return { kind: 'unreadable', why: error.message };
+    throw error;
+  }
+}
+
+export interface Attempt {
+  /** Why the instance rejected the canary and fell back to the keys. */
+  readonly canaryError: string | undefined;
+  /** Why the instance cannot use the values it ended up with. */
+  readonly error: string | undefined;
+}
+
+export interface Outcome {
+  /** Undefined: the instance keeps running what it ran before. */
+  readonly runs: number | undefined;
+  readonly rejection: Rejection | undefined;
+}
+
+export function describeOutcome({ stable, canary }: Assignment, { canaryError, error }: Attempt): Outcome {
+  const active = canaryError === undefined ? (canary ?? stable) : stable;
+  const why = canary === undefined ? error : (canaryError ?? error);
+  return {
+    runs: error === undefined ? active : undefined,
+    rejection: why === undefined ? undefined : { release: canary ?? stable, why: why.slice(0, REJECTION_LENGTH_MAX) },
+  };
+}

@@ -1,0 +1,20 @@
+/** The keys of a configuration's records. `prefix` is the configuration's own, with a trailing slash. */
+import type { ByteText } from '../byte-text.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
+
+export const CANARY_NAME = 'canary';
+
+export const configurationKey = (prefix: ByteText): ByteText => CONFIGURATIONS_PREFIX + prefix;
+export const canaryKey = (prefix: ByteText): ByteText => configurationKey(prefix) + CANARY_NAME;
+export const releaseKey = (prefix: ByteText, release: number): ByteText => `${RELEASES_PREFIX}${prefix}${release}`;
+
+/** The configurations that have a record among `keys`, which are under {@link CONFIGURATIONS_PREFIX}. */
+export function listPrefixes(keys: Iterable<ByteText>): ByteText[] {
+  return [...keys].filter((key) => key.endsWith('/')).map((key) => key.slice(CONFIGURATIONS_PREFIX.length));
+}
+
+/** The prefixes that contain `prefix`, except `/`, which cannot be a configuration. */
+export function listAncestors(prefix: ByteText): ByteText[] {
+  const parts = prefix.split('/').slice(0, -2);
+  return parts.map((_, i) => `${parts.slice(0, i + 1).join('/')}/`).filter((ancestor) => ancestor !== '/');
+}

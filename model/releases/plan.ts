@@ -1,0 +1,72 @@
+/** Decides which keys a release changes. Drift is any difference between the keys and the stable release. */
+import type { ByteText } from '../byte-text.ts';
+import type { Entry } from '../store.ts';
+import { ReleaseError } from './errors.ts';
+import type { Configuration } from './reader.ts';
+import type { ReleaseRecord } from './release.ts';
+import { decodeValues, diffKeys, type Values } from './values.ts';
+
+export interface Change {
+  readonly key: ByteText;
+  /** The entry that the change was planned against; undefined for a new key. */
+  readonly before: Entry | undefined;
+  /** Undefined deletes the key. */
+  readonly value: ByteText | undefined;
+  /** By default, the key keeps its lease. */
+  readonly lease?: bigint | undefined;
+}
+
+/** Each list is sorted by key. */
+export interface Plan {
+  readonly changes: readonly Change[];
+  /** Changes that would overwrite drift. */
+  readonly conflicts: readonly Change[];
+  /** Drifted keys that become part of the release. */
+  readonly drift: readonly ByteText[];
+}
+
+export const EMPTY_PLAN: Plan = { changes: [], conflicts: [], drift: [] };
+
+/** New values by key; undefined deletes the key. */
+export type Edits = ReadonlyMap<ByteText, ByteText | undefined>;
+
+type Baseline = Pick<Configuration, 'prefix' | 'stable' | 'entries'>;
+
+export const getCurrentValues = ({ entries }: Pick<Configuration, 'entries'>): Values =>
+  new Map(Array.from(entries, ([key, { value }]) => [key, value]));
+
+export function findDrift(baseline: Baseline): ByteText[] {
+  const { prefix, stable } = baseline;
+  return stable === undefined ? [] : diffKeys(decodeValues(stable, prefix), getCurrentValues(baseline));
+}
+
+/** Plans a release of the current keys with `edits` applied. */
+export function planEdits(baseline: Baseline, edits: Edits): Plan {
+  const { prefix, entries } = baseline;
+  if (entries.size + edits.size === 0) throw new ReleaseError(prefix, { kind: 'no-keys' });
+  const changes = [...edits.keys()]
+    .sort()
+    .map((key) => ({ key, before: entries.get(key), value: edits.get(key) }))
+    .filter(({ before, value }) => before?.value !== value);
+  return { changes, conflicts: [], drift: findDrift(baseline).filter((key) => !edits.has(key)) };
+}
+
+/**
+ * Plans a promotion or a rollback: changes the keys in which `target` differs from the stable release. With `force`,
+ * also reverts all drift.
+ */
+export function planChanges(baseline: Baseline, target: ReleaseRecord, { force = false } = {}): Plan {
+  const { prefix, stable, entries } = baseline;
+  const wanted = decodeValues(target, prefix);
+  const released = decodeValues(stable, prefix);
+  const all = diffKeys(getCurrentValues(baseline), wanted)
+    .filter((key) => force || wanted.get(key) !== released.get(key))
+    .map((key) => ({ key, before: entries.get(key), value: wanted.get(key) }));
+  const isConflict = ({ key, before }: Change): boolean => !force && before?.value !== released.get(key);
+  return { changes: all.filter((change) => !isConflict(change)), conflicts: all.filter(isConflict), drift: [] };
+}
+
+/** False if the stable release already has these values and nothing needs repair. */
+export function needsRelease({ stable, isDamaged }: Configuration, { changes, conflicts, drift }: Plan): boolean {
+  return stable === undefined || isDamaged || changes.length + conflicts.length + drift.length > 0;
+}

@@ -1,0 +1,4 @@
+/** Separate from key-layout.ts, because the console's first screen needs only these and has a size budget. */
+
+export const CONFIGURATIONS_PREFIX = '/_roster/config/';
+export const RELEASES_PREFIX = '/_roster/releases/';

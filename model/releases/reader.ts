@@ -1,0 +1,186 @@
+/** Reads configurations, releases and subscribers for rosterctl and the console, and recovers from damaged records. */
+import type { ByteText } from '../byte-text.ts';
+import type { Entry, Store } from '../store.ts';
+import { ReleaseError } from './errors.ts';
+import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
+import { canaryKey, configurationKey, listAncestors, listPrefixes, releaseKey } from './key-layout.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
+import { getNextRelease, parseState, type ReleaseState } from './state.ts';
+import {
+  type InstanceReport,
+  listSubscribers,
+  parseReport,
+  SUBSCRIBER_PREFIXES,
+  type Subscriber,
+} from './subscribers.ts';
+
+/** Bounds the memory for one configuration's keys and values. A release has a lower limit. */
+const READ_BYTES_MAX = 64 * 1024 * 1024;
+/** Releases per request; each can be half a megabyte. */
+const RELEASES_PER_PAGE = 8;
+const RELEASE_NUMBER = /^[1-9]\d{0,8}$/;
+
+/** A state, with the revisions that a publication must find unchanged. */
+export type StoredState = ReleaseState & {
+  readonly revision: number;
+  /** 0 for a missing key. */
+  readonly recordRevision: number;
+  readonly canaryRevision: number;
+  /** A record is invalid or missing. The next release repairs it. */
+  readonly isDamaged: boolean;
+};
+
+export type ReleaseStatus = StoredState & {
+  /** Undefined if nothing is released, or the record is damaged. */
+  readonly stable: ReleaseRecord | undefined;
+};
+
+export type Configuration = ReleaseStatus & {
+  /** The keys under the prefix at `revision`. */
+  readonly entries: ReadonlyMap<ByteText, Entry>;
+};
+
+export interface StoredRelease extends Release {
+  /** The change that published it. Ending a canary rewrites the record, possibly as another author. */
+  readonly creation: Pick<Entry, 'key' | 'modRevision'>;
+}
+
+export class ReleaseReader {
+  readonly #store: Store;
+  readonly #onInvalidRecord: (key: ByteText) => void;
+
+  constructor(store: Store, onInvalidRecord: (key: ByteText) => void = () => {}) {
+    this.#store = store;
+    this.#onInvalidRecord = onInvalidRecord;
+  }
+
+  async listConfigurations(): Promise<ByteText[]> {
+    return listPrefixes(await this.#listKeys(CONFIGURATIONS_PREFIX, 0));
+  }
+
+  /** The state as instances see it, in one request. */
+  async readState(prefix: ByteText): Promise<StoredState> {
+    const { entries, revision } = await this.#store.get([configurationKey(prefix), canaryKey(prefix)]);
+    const [record, canary] = entries;
+    const { state, invalidKeys } = parseState(prefix, record?.value, canary?.value);
+    for (const key of invalidKeys) this.#onInvalidRecord(key);
+    const revisions = { revision, recordRevision: record?.modRevision ?? 0, canaryRevision: canary?.modRevision ?? 0 };
+    return { ...state, ...revisions, isDamaged: invalidKeys.length > 0 };
+  }
+
+  /** The state, checked against the stored releases. A damaged configuration record is rebuilt from them. */
+  async readStatus(prefix: ByteText): Promise<ReleaseStatus> {
+    let state = await this.readState(prefix);
+    const [last = 0] = await this.#listNumbers(prefix, state.revision);
+    // With a record that was deleted or reset, the next release would overwrite a stored one.
+    if (last >= getNextRelease(state) || (state.kind === 'unreleased' && state.isDamaged)) {
+      const rebuilt = { record: await this.#rebuildRecord(prefix, last, state.revision), isDamaged: true };
+      state = state.kind === 'unreleased' ? { ...state, ...rebuilt, kind: 'stable' } : { ...state, ...rebuilt };
+    }
+    if (state.kind === 'unreleased') return { ...state, stable: undefined };
+    const stable = await this.readRelease(prefix, state.record.release, state.revision);
+    return { ...state, stable, isDamaged: state.isDamaged || stable === undefined };
+  }
+
+  /** Everything that a publication is planned from. Throws a ReleaseError if the prefix cannot have releases. */
+  async readConfiguration(prefix: ByteText): Promise<Configuration> {
+    const status = await this.readStatus(prefix);
+    const other = status.recordRevision === 0 ? await this.#findOverlap(prefix) : undefined;
+    if (other !== undefined) throw new ReleaseError(prefix, { kind: 'overlap', other });
+    return { ...status, entries: await this.readEntries(prefix, status.revision) };
+  }
+
+  async readEntries(prefix: ByteText, revision = 0): Promise<Map<ByteText, Entry>> {
+    const entries = new Map<ByteText, Entry>();
+    let bytes = 0;
+    for await (const page of this.#store.list(prefix, { revision })) {
+      for (const entry of page) {
+        entries.set(entry.key, entry);
+        bytes += entry.key.length + entry.value.length;
+      }
+      if (bytes > READ_BYTES_MAX) throw new ReleaseError(prefix, { kind: 'too-large-to-read', max: READ_BYTES_MAX });
+    }
+    return entries;
+  }
+
+  /** Undefined if the release is missing or damaged. */
+  async readRelease(prefix: ByteText, number: number, revision = 0): Promise<ReleaseRecord | undefined> {
+    const [release] = await this.#readReleases(prefix, [number], revision);
+    return release?.record;
+  }
+
+  /** The valid releases, newest first. */
+  async readHistory(prefix: ByteText, revision = 0): Promise<StoredRelease[]> {
+    const releases: StoredRelease[] = [];
+    for await (const page of this.pageHistory(prefix, revision)) releases.push(...page);
+    return releases;
+  }
+
+  async *pageHistory(prefix: ByteText, revision = 0): AsyncGenerator<StoredRelease[], void> {
+    const numbers = await this.#listNumbers(prefix, revision);
+    for (let at = 0; at < numbers.length; at += RELEASES_PER_PAGE) {
+      yield await this.#readReleases(prefix, numbers.slice(at, at + RELEASES_PER_PAGE), revision);
+    }
+  }
+
+  async readSubscribers(state: ReleaseState): Promise<Subscriber[]> {
+    const reports: InstanceReport[] = [];
+    for (const prefix of SUBSCRIBER_PREFIXES) {
+      for await (const page of this.#store.list(prefix)) {
+        for (const entry of page) {
+          const report = parseReport(entry);
+          if (report === undefined) this.#onInvalidRecord(entry.key);
+          else reports.push(report);
+        }
+      }
+    }
+    return listSubscribers(state, reports);
+  }
+
+  async #readReleases(prefix: ByteText, numbers: readonly number[], revision: number): Promise<StoredRelease[]> {
+    const keys = numbers.map((number) => releaseKey(prefix, number));
+    const { entries } = await this.#store.get(keys, revision);
+    return numbers.flatMap((number, i) => {
+      const entry = entries[i];
+      if (entry === undefined) return [];
+      const record = parseRelease(entry.value);
+      if (record === undefined) this.#onInvalidRecord(entry.key);
+      return record ? { number, record, creation: { key: entry.key, modRevision: entry.createRevision } } : [];
+    });
+  }
+
+  async #rebuildRecord(prefix: ByteText, last: number, revision: number): Promise<ConfigurationRecord> {
+    const [release = 0, previous = 0] = (await this.readHistory(prefix, revision))
+      .filter(({ record }) => record.canary === undefined || record.ended === 'everyone')
+      .map(({ number }) => number);
+    return { release, previous, last };
+  }
+
+  /** Newest first, including damaged releases. */
+  async #listNumbers(prefix: ByteText, revision: number): Promise<number[]> {
+    const start = RELEASES_PREFIX + prefix;
+    return (await this.#listKeys(start, revision))
+      .map((key) => key.slice(start.length))
+      .filter((name) => RELEASE_NUMBER.test(name))
+      .map(Number)
+      .sort((a, b) => b - a);
+  }
+
+  /** Another configuration that contains this one or is nested in it. */
+  async #findOverlap(prefix: ByteText): Promise<ByteText | undefined> {
+    // One request each: a deep prefix has more ancestors than a transaction has operations.
+    const lookups = await Promise.all(listAncestors(prefix).map((other) => this.#store.get([configurationKey(other)])));
+    const outer = lookups.flatMap(({ entries: [entry] }) => entry?.key ?? []);
+    const own = [configurationKey(prefix), canaryKey(prefix)];
+    const inner = (await this.#listKeys(configurationKey(prefix), 0)).filter((key) => !own.includes(key));
+    return (outer[0] ?? inner[0])?.slice(CONFIGURATIONS_PREFIX.length);
+  }
+
+  async #listKeys(prefix: ByteText, revision: number): Promise<ByteText[]> {
+    const keys: ByteText[] = [];
+    for await (const page of this.#store.list(prefix, { revision, keysOnly: true })) {
+      for (const { key } of page) keys.push(key);
+    }
+    return keys;
+  }
+}

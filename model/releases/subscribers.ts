@@ -1,0 +1,88 @@
+/** The operator's side: which applications and renderers subscribe to a configuration, and how its canary is doing. */
+import { decodeUtf8 } from '../byte-text.ts';
+import { isRecordOf, isString, objectOf } from '../json.ts';
+import { PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';
+import type { Entry } from '../store.ts';
+import { assignRelease } from './assignment.ts';
+import { type Instance, isCanary } from './canary.ts';
+import { PROGRAMS_PREFIX, parseReleaseReport, type Rejection, type ReleaseReport } from './report.ts';
+import type { CanaryState, ReleaseState } from './state.ts';
+
+export const SUBSCRIBER_PREFIXES = [PROGRAMS_PREFIX, PUBLISHED_PREFIX] as const;
+
+/** From an application, or from one template of a renderer. */
+export interface InstanceReport extends Instance, ReleaseReport {
+  readonly entry: Pick<Entry, 'key' | 'modRevision'>;
+}
+
+export interface Subscriber extends Instance {
+  /** The release that it runs; 0 for none. */
+  readonly runs: number;
+  /** The release that it should run. */
+  readonly due: number;
+  readonly rejection: Rejection | undefined;
+  /** The report with the rejection, or else the latest one. */
+  readonly entry: InstanceReport['entry'];
+}
+
+/** Parses an entry under one of {@link SUBSCRIBER_PREFIXES}. Returns undefined for an invalid record. */
+export function parseReport({ key, value, modRevision }: Entry): InstanceReport | undefined {
+  const path = decodeUtf8(key) ?? key;
+  const fields = objectOf(decodeUtf8(value) ?? '');
+  const isApplication = key.startsWith(PROGRAMS_PREFIX);
+  // A renderer omits empty fields, and has no labels.
+  const { runs, refuses, labels } = isApplication ? fields : { runs: {}, refuses: {}, ...fields, labels: {} };
+  const report = parseReleaseReport(runs, refuses);
+  if (report === undefined || !isRecordOf(labels, isString)) return undefined;
+  const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : publishingNode(path);
+  return { ...report, name, labels: labels as Instance['labels'], entry: { key, modRevision } };
+}
+
+/** Sorted by name. All templates of a renderer, and an application of the same name, count as one subscriber. */
+export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceReport>): Subscriber[] {
+  const prefix = decodeUtf8(state.prefix);
+  if (prefix === undefined) return [];
+  const byName = new Map<string, Part>();
+  for (const { name, labels, runs, refuses, entry } of reports) {
+    if (runs[prefix] === undefined && refuses[prefix] === undefined) continue;
+    const part = { name, labels, runs: runs[prefix] ?? 0, rejection: refuses[prefix], entry };
+    const other = byName.get(name);
+    byName.set(name, other === undefined ? part : mergeParts(part, other));
+  }
+  return Array.from(byName.values(), (part) => {
+    const { stable, canary } = assignRelease(state, part);
+    return { ...part, due: canary ?? stable };
+  }).sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+type Part = Omit<Subscriber, 'due'>;
+
+/** A subscriber runs a release once all its parts do. The newest rejection wins, so that a canary's is never hidden. */
+function mergeParts(a: Part, b: Part): Part {
+  const order =
+    (a.rejection?.release ?? -1) - (b.rejection?.release ?? -1) || a.entry.modRevision - b.entry.modRevision;
+  return { ...(order >= 0 ? a : b), labels: { ...a.labels, ...b.labels }, runs: Math.min(a.runs, b.runs) };
+}
+
+/** A subscriber can run the right release and still reject drift in the keys. */
+export const isInSync = ({ runs, due, rejection }: Subscriber): boolean => runs === due && rejection === undefined;
+
+export type CanaryFailure =
+  | { readonly kind: 'rejected'; readonly name: string; readonly why: string }
+  /** The other two may resolve with time. */
+  | { readonly kind: 'no-instances' }
+  | { readonly kind: 'pending'; readonly names: readonly string[] };
+
+/** Why the canary is not ready for promotion; undefined if all its instances run it. */
+export function canaryFailure(
+  { prefix, canary }: CanaryState,
+  subscribers: readonly Subscriber[],
+): CanaryFailure | undefined {
+  const canaries = subscribers.filter((subscriber) => isCanary(canary, prefix, subscriber));
+  if (canaries.length === 0) return { kind: 'no-instances' };
+  for (const { name, rejection } of canaries) {
+    if (rejection?.release === canary.release) return { kind: 'rejected', name, why: rejection.why };
+  }
+  const names = canaries.filter(({ runs }) => runs !== canary.release).map(({ name }) => name);
+  return names.length === 0 ? undefined : { kind: 'pending', names };
+}

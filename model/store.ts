@@ -1,0 +1,56 @@
+/** What the model needs from a store. Implemented by client/model-store.ts and console/store/model-store.ts. */
+import type { ByteText } from './byte-text.ts';
+
+export interface Entry {
+  readonly key: ByteText;
+  readonly value: ByteText;
+  readonly createRevision: number;
+  readonly modRevision: number;
+}
+
+export interface Lookup {
+  /** In the order of the requested keys; undefined for a missing key. */
+  readonly entries: readonly (Entry | undefined)[];
+  /** The store's current revision. */
+  readonly revision: number;
+}
+
+export interface ListOptions {
+  /** Defaults to the current revision. */
+  readonly revision?: number;
+  readonly keysOnly?: boolean;
+}
+
+/** Compares the revision at which a key was last modified, which is 0 for a missing key. */
+export interface Condition {
+  readonly key: ByteText;
+  /** Applies to every key that starts with `key`. */
+  readonly isPrefix?: boolean;
+  readonly operator: 'equals' | 'less';
+  readonly modRevision: number;
+}
+
+export interface Write {
+  readonly key: ByteText;
+  /** Undefined deletes the key. */
+  readonly value: ByteText | undefined;
+  /** `keep` requires that the key exists. */
+  readonly lease?: bigint | 'keep';
+}
+
+export interface Transaction {
+  readonly conditions: readonly Condition[];
+  readonly writes: readonly Write[];
+}
+
+export interface Store {
+  /** Reads keys at one revision, by default the current one. */
+  get(keys: readonly ByteText[], revision?: number): Promise<Lookup>;
+  /** Reads a prefix in pages, all at one revision. */
+  list(prefix: ByteText, options?: ListOptions): AsyncIterable<readonly Entry[]>;
+  /** Returns false, and writes nothing, if a condition does not hold. */
+  commit(transaction: Transaction): Promise<boolean>;
+  /** Rejects if permissions or a schema forbid the writes. Writes nothing. */
+  validate(writes: readonly Write[]): Promise<void>;
+  isPermissionDenied(error: unknown): error is Error;
+}

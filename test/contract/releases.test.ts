@@ -1,0 +1,332 @@
+/** One table of stored release records, and what every reader must make of it. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../client/index.ts';
+import { runConfd } from '../../confd/program/cli.ts';
+import type { Subscriber } from '../../model/releases/subscribers.ts';
+import { Workshop } from '../confd/workshop.ts';
+import { rosterctl } from '../ctl/run-ctl.ts';
+
+const P = '/config/web/';
+const CONFIGURATION = `/_roster/config/${P}`;
+const CANARY = `${CONFIGURATION}canary`;
+const RELEASE_1 = `/_roster/releases/${P}1`;
+const RELEASE_2 = `/_roster/releases/${P}2`;
+const APPLICATION = '/_roster/programs/app-1';
+const RENDERER = '/_roster/renderers/lb-1/a.toml';
+const SECOND_TEMPLATE = '/_roster/renderers/lb-1/b.toml';
+
+/** Objects are stored as JSON; undefined omits the key. */
+type Keys = Readonly<Record<string, string | object | undefined>>;
+
+const release = (pool: string) => ({ message: 'why', by: 'ann', at: '2026-01-01T00:00:00Z', on: 0, values: { pool } });
+const report = (runs: number, rejects?: number) => ({
+  runs: { [P]: runs },
+  refuses: rejects === undefined ? {} : { [P]: { release: rejects, why: 'too large' } },
+});
+const application = (runs: number, rejects?: number) => ({ ...report(runs, rejects), labels: { zone: 'a' } });
+const renderer = (runs: number, rejects?: number) => ({ ...report(runs, rejects), state: 'ok', prefixes: [P] });
+
+const STABLE: Keys = {
+  [`${P}pool`]: '10',
+  [CONFIGURATION]: { release: 1, previous: 0, last: 1 },
+  [RELEASE_1]: release('10'),
+};
+const inCanary = (selector: object): Keys => ({
+  ...STABLE,
+  [CONFIGURATION]: { release: 1, previous: 0, last: 2 },
+  [RELEASE_2]: { ...release('20'), on: 1, canary: '1 of 2' },
+  [CANARY]: { release: 2, ...selector },
+});
+const canaryOn = (instance: string): Keys => inCanary({ labels: { instance } });
+
+/** What rosterctl and the console show. */
+interface Status {
+  readonly release: number;
+  readonly canary?: number | undefined;
+  readonly isDamaged?: boolean;
+  /** `NAME RUNS/DUE`, followed by `rejects N`. */
+  readonly subscribers?: readonly string[];
+}
+
+/** What an application and a renderer, both named web-1, use and report. */
+interface Outcome {
+  readonly pool: string;
+  readonly runs: number | undefined;
+  readonly rejects?: number | undefined;
+}
+
+interface Case {
+  readonly name: string;
+  readonly keys: Keys;
+  readonly status: Status;
+  readonly isCanaryRejected?: boolean;
+  readonly instance: Outcome;
+}
+
+const RUNS_STABLE: Outcome = { pool: '10', runs: 1 };
+const RUNS_CANARY: Outcome = { pool: '20', runs: 2 };
+const RUNS_KEYS: Outcome = { pool: '10', runs: 0 };
+
+const CASES: readonly Case[] = [
+  {
+    name: 'a stable release',
+    keys: { ...STABLE, [APPLICATION]: application(1), [RENDERER]: renderer(1) },
+    status: { release: 1, subscribers: ['app-1 1/1', 'lb-1 1/1'] },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a canary selected by name',
+    keys: canaryOn('web-1'),
+    status: { release: 1, canary: 2 },
+    instance: RUNS_CANARY,
+  },
+  {
+    // SHA-256 of `/config/web/ 2 NAME` starts with 9311 for web-1, bd13 for lb-1 and bd39 for app-1.
+    name: 'a canary selected by hash',
+    keys: { ...inCanary({ upTo: 'bd13a231' }), [APPLICATION]: application(1), [RENDERER]: renderer(1) },
+    status: { release: 1, canary: 2, subscribers: ['app-1 1/1', 'lb-1 1/2'] },
+    instance: RUNS_CANARY,
+  },
+  {
+    name: 'an application that runs the canary',
+    keys: { ...inCanary({ labels: { zone: 'a' } }), [APPLICATION]: application(2), [RENDERER]: renderer(1) },
+    status: { release: 1, canary: 2, subscribers: ['app-1 2/2', 'lb-1 1/1'] },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'an application that rejects the canary',
+    keys: { ...canaryOn('app-1'), [APPLICATION]: application(1, 2) },
+    status: { release: 1, canary: 2, subscribers: ['app-1 1/2 rejects 2'] },
+    isCanaryRejected: true,
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'an application that has not reported the canary',
+    keys: { ...canaryOn('app-1'), [APPLICATION]: application(1) },
+    status: { release: 1, canary: 2, subscribers: ['app-1 1/2'] },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a renderer that runs the canary',
+    keys: { ...canaryOn('lb-1'), [RENDERER]: renderer(2), [SECOND_TEMPLATE]: renderer(2) },
+    status: { release: 1, canary: 2, subscribers: ['lb-1 2/2'] },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a renderer that rejects the canary',
+    keys: { ...canaryOn('lb-1'), [APPLICATION]: application(1), [RENDERER]: renderer(1, 2) },
+    status: { release: 1, canary: 2, subscribers: ['app-1 1/1', 'lb-1 1/2 rejects 2'] },
+    isCanaryRejected: true,
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a renderer whose templates reject different releases',
+    keys: { ...canaryOn('lb-1'), [RENDERER]: renderer(1, 2), [SECOND_TEMPLATE]: renderer(1, 1) },
+    status: { release: 1, canary: 2, subscribers: ['lb-1 1/2 rejects 2'] },
+    isCanaryRejected: true,
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a renderer with a template that has not reported the canary',
+    keys: { ...canaryOn('lb-1'), [RENDERER]: renderer(2), [SECOND_TEMPLATE]: renderer(1) },
+    status: { release: 1, canary: 2, subscribers: ['lb-1 1/2'] },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'unknown fields in every record',
+    keys: {
+      ...inCanary({ labels: { instance: 'web-1' }, future: 1 }),
+      [CONFIGURATION]: { release: 1, previous: 0, last: 2, future: 1 },
+      [RELEASE_2]: { ...release('20'), canary: '1 of 2', future: 1 },
+      [APPLICATION]: { ...application(1), future: 1 },
+      [RENDERER]: { ...renderer(1), future: 1 },
+    },
+    status: { release: 1, canary: 2, subscribers: ['app-1 1/1', 'lb-1 1/1'] },
+    instance: RUNS_CANARY,
+  },
+  {
+    name: 'damaged reports',
+    keys: { ...STABLE, [APPLICATION]: 'junk', [RENDERER]: { runs: { [P]: 'one' } }, [SECOND_TEMPLATE]: renderer(1) },
+    status: { release: 1, subscribers: ['lb-1 1/1'] },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a damaged configuration record',
+    keys: { ...STABLE, [CONFIGURATION]: 'junk' },
+    status: { release: 1, isDamaged: true },
+    instance: RUNS_KEYS,
+  },
+  {
+    name: 'a damaged configuration record during a canary',
+    keys: { ...canaryOn('web-1'), [CONFIGURATION]: 'junk' },
+    status: { release: 1, isDamaged: true },
+    instance: RUNS_KEYS,
+  },
+  {
+    name: 'a missing configuration record during a canary',
+    keys: { ...canaryOn('web-1'), [CONFIGURATION]: undefined },
+    status: { release: 1, isDamaged: true },
+    instance: RUNS_KEYS,
+  },
+  {
+    name: 'a damaged canary record',
+    keys: { ...canaryOn('web-1'), [CANARY]: { release: 2 } },
+    status: { release: 1, isDamaged: true },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a missing stable release',
+    keys: { ...STABLE, [RELEASE_1]: undefined },
+    status: { release: 1, isDamaged: true },
+    instance: RUNS_STABLE,
+  },
+  {
+    name: 'a damaged canary release',
+    keys: { ...canaryOn('web-1'), [RELEASE_2]: 'junk' },
+    status: { release: 1, canary: 2 },
+    instance: { ...RUNS_STABLE, rejects: 2 },
+  },
+  {
+    name: 'a missing canary release',
+    keys: { ...canaryOn('web-1'), [RELEASE_2]: undefined },
+    status: { release: 1, canary: 2 },
+    instance: { ...RUNS_STABLE, rejects: 2 },
+  },
+];
+
+const shop = new Workshop();
+const ctl = (...args: string[]) => rosterctl(['--endpoints', shop.endpoint, ...args]);
+/** The console has its own compiler settings, so its modules are loaded without types. */
+const load = (name: string) => import(/* @vite-ignore */ new URL(`../../console/${name}.ts`, import.meta.url).pathname);
+
+async function putKeys(keys: Keys): Promise<void> {
+  for (const [key, value] of Object.entries(keys)) {
+    if (value !== undefined) await shop.client.put(key, typeof value === 'string' ? value : JSON.stringify(value));
+  }
+}
+
+async function getText(key: string): Promise<string | undefined> {
+  const pair = await shop.client.get(key);
+  return pair && Buffer.from(pair.value).toString();
+}
+
+function formatSubscriber({ name, runs, due, rejection }: Omit<Subscriber, 'entry'>): string {
+  return `${name} ${runs}/${due}${rejection === undefined ? '' : ` rejects ${rejection.release}`}`;
+}
+
+async function readWithRosterctl(): Promise<Status> {
+  const { stdout, stderr } = await ctl('config', 'status', P, '-w', 'json');
+  const { release: stable, canary, programs } = JSON.parse(stdout);
+  const subscribers = programs.map((program: Subscriber & { refuses: Subscriber['rejection'] }) =>
+    formatSubscriber({ ...program, rejection: program.refuses }),
+  );
+  return { release: stable, canary, isDamaged: stderr.includes('are damaged'), subscribers };
+}
+
+async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }> {
+  const live = await load('releases/configurations');
+  const { reader } = await load('releases/reader');
+  const { isCanaryRejected } = await load('screens/releases/summary');
+  const mirrors = [live.configurationsMirror, live.applicationsMirror, (await load('store/templates')).mirror];
+  onTestFinished(() => {
+    for (const mirror of mirrors) {
+      mirror.state.value = 'reading';
+      mirror.pairs.value = new Map();
+    }
+  });
+  onTestFinished(live.followConfigurations());
+  onTestFinished(live.followReports());
+  await vi.waitUntil(() => mirrors.every((mirror) => mirror.state.value !== 'reading'), { timeout: 30_000 });
+  expect(mirrors.flatMap((mirror) => mirror.error.value ?? [])).toEqual([]);
+  const status = await reader.readStatus(P);
+  const state = live.resolveState(P, status);
+  const subscribers = live.findSubscribers(state);
+  return {
+    release: state.record.release,
+    canary: state.canary?.release,
+    isDamaged: status.isDamaged,
+    subscribers: subscribers.map(formatSubscriber),
+    isCanaryRejected: isCanaryRejected(state, subscribers),
+  };
+}
+
+/** Undefined until the report exists. */
+async function readOutcome(reportKey: string, pool: string | undefined): Promise<object | undefined> {
+  const text = await getText(reportKey);
+  if (text === undefined) return undefined;
+  const { runs, refuses } = JSON.parse(text);
+  // A renderer omits configurations without a record; an application reports 0.
+  return { pool, runs: runs?.[P] ?? 0, rejects: refuses?.[P]?.release };
+}
+
+describe('release records', () => {
+  beforeAll(async () => {
+    // What a browser adds to the console's requests: the page's address and its cookie.
+    const send = fetch;
+    let cookie = '';
+    vi.stubGlobal('fetch', async (path: string, init: RequestInit = {}) => {
+      const origin = `http://${shop.endpoint}`;
+      const headers = { ...(init.headers as Record<string, string>), cookie, origin };
+      const response = await send(new URL(path, `${origin}/console/`), { ...init, headers });
+      cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie;
+      return response;
+    });
+    // Node.js 20 has none. The test reads initial lists only, so no socket is opened.
+    vi.stubGlobal('WebSocket', WebSocket);
+    await (await load('store/session')).loadSession();
+  });
+  afterAll(async () => {
+    (await load('store/session')).session.value = undefined;
+    vi.unstubAllGlobals();
+  });
+
+  it.for(CASES)('all readers agree on $name', async ({ keys, status, isCanaryRejected = false, instance }) => {
+    await putKeys(keys);
+    const expected = { isDamaged: false, subscribers: [], ...status };
+    expect(await readWithRosterctl(), 'rosterctl').toEqual(expected);
+    expect(await readWithConsole(), 'console').toEqual({ ...expected, isCanaryRejected });
+
+    const client = connect(shop.endpoint);
+    const stop = new AbortController();
+    await shop.template('pool', `{{getv "${P}pool"}}`);
+    await shop.resource('pool', '[template]\nsrc = "pool"\ndest = "OUT/pool"\nkeys = ["/config/web"]');
+    const flags = ['--watch', '--confdir', shop.folder, '--publish', 'state', '--node-name', 'web-1'];
+    const rendering = runConfd([...flags, '--log-level', 'error'], stop.signal, {
+      environment: {},
+      client: shop.client,
+    });
+    try {
+      const config = await client.config<{ pool: string }>(P, { instance: 'web-1' });
+      const readBoth = async () => ({
+        application: await readOutcome('/_roster/programs/web-1', config.value.pool),
+        renderer: await readOutcome('/_roster/renderers/web-1/pool.toml', shop.read('pool')),
+      });
+      await expect.poll(readBoth, { timeout: 30_000 }).toEqual({ application: instance, renderer: instance });
+    } finally {
+      client.close();
+      stop.abort();
+      await rendering;
+    }
+  });
+
+  const publishers = {
+    rosterctl: async () => expect(await ctl('config', 'publish', P, '-m', 'repair')).toMatchObject({ code: 0 }),
+    'the console': async () => {
+      const { reader } = await load('releases/reader');
+      await (await load('releases/publish')).publishEdits(await reader.readConfiguration(P), new Map(), 'repair');
+    },
+  };
+
+  describe.each(Object.entries(publishers))('%s', (_name, publish) => {
+    it.for(CASES.filter(({ status }) => status.isDamaged))('repairs $name and keeps all releases', async ({ keys }) => {
+      await putKeys(keys);
+      const before = [await getText(RELEASE_1), await getText(RELEASE_2)];
+      const next = keys[RELEASE_2] === undefined ? 2 : 3;
+      await publish();
+      expect(await readWithRosterctl()).toEqual({ release: next, isDamaged: false, subscribers: [] });
+      const after = [await getText(RELEASE_1), await getText(RELEASE_2)];
+      expect(after.slice(0, next - 1)).toEqual(before.slice(0, next - 1));
+    });
+  });
+});
