@@ -1,6 +1,6 @@
 /**
  * A watch over WebSocket that resumes at its position after every interruption. If the store has compacted what it
- * missed, it reads the keys again and yields the differences.
+ * missed, or was restored or rebuilt, it reads the keys again and yields the differences.
  */
 import type { Author } from '../options/authorship.ts';
 import { authorField, type Entry, entryOf, keyOf, type WirePair } from './entry.ts';
@@ -18,7 +18,7 @@ export interface WatchOptions {
 }
 
 interface AfterGap {
-  /** Earlier changes of this key may be missing, because the store has compacted them. */
+  /** Earlier changes of this key may be missing, because the store has compacted them, or was restored or rebuilt. */
   readonly gap: boolean;
 }
 
@@ -68,21 +68,36 @@ export const WAITING_MAX = 1_000;
 export async function* changesOf(
   requests: Requests,
   key: string,
-  list: () => Promise<Listing>,
+  list: (at?: number) => Promise<Listing>,
   { prefix = false, initial = false, authors = false, signal }: WatchOptions,
 ): AsyncGenerator<Change, void> {
   const watch = `?watch${prefix ? '&prefix' : ''}${authors ? '&authors' : ''}`;
   /** The revision of each key, as far as it was yielded. */
   const known = new Map<string, number>();
+  /** Whether the store still has the keys that were yielded, at `revision`. */
+  const isIntact = async (revision: number): Promise<boolean> => {
+    try {
+      const { entries } = await list(revision);
+      if (entries.length === known.size && entries.every((entry) => known.get(entry.key) === entry.revision))
+        return true;
+    } catch (error) {
+      // The watch itself reports a compaction.
+      if (error instanceof StoreError && error.code === 'Compacted') return true;
+      if (!(error instanceof StoreError) || error.code !== 'FutureRev') throw error;
+    }
+    // In another history, the same revision can have another value.
+    for (const each of known.keys()) known.set(each, 0);
+    return false;
+  };
   for (let isFirst = true; ; isFirst = false) {
-    const listing = await patient(list, signal);
+    const listing = await patient(() => list(), signal);
     if (listing === undefined) return;
     const { entries, revision } = listing;
     if (isFirst) {
       for (const entry of entries) known.set(entry.key, entry.revision);
       if (initial) for (const entry of entries) yield { type: 'put', gap: false, ...entry };
     } else yield* differences(known, entries, revision);
-    for await (const event of events(requests, key, watch, revision + 1, signal)) {
+    for await (const event of events(requests, key, watch, revision + 1, isIntact, signal)) {
       if (event.type === 'put') known.set(keyOf(event), event.modRevision);
       else known.delete(keyOf(event));
       yield event.type === 'put'
@@ -96,12 +111,13 @@ export async function* changesOf(
 /** The member stops, or the token has expired: another connection helps. */
 const PASSING: ReadonlySet<string | undefined> = new Set(['Stopped', 'InvalidAuthToken', 'AuthOldRevision']);
 
-/** Yields the events from revision `next` on, over as many connections as it takes. Returns after a compaction. */
+/** Yields the events from revision `next` on, over as many connections as it takes. Returns when changes are lost. */
 async function* events(
   requests: Requests,
   key: string,
   query: string,
   next: number,
+  isIntact: (revision: number) => Promise<boolean>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Event, void> {
   let pauseMs = PAUSE_MS_MIN;
@@ -128,6 +144,7 @@ async function* events(
     if (!isHeard) await patient(() => requests.send(requests.urlOf(key, '?count')), signal);
     await pause(pauseMs * (0.5 + Math.random() / 2), signal);
     pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
+    if (!(await patient(() => isIntact(next - 1), signal))) return;
   }
 }
 

@@ -160,14 +160,14 @@ export class BrowserClient {
     checkWatch('watch', options);
     const { prefix = false, signal } = options;
     const read = { ...(signal && { signal }), ...(options.authors && { authors: true }) };
-    const list = () => (prefix ? this.#all(key, read) : this.#one(key, read));
+    const list = (revision?: number) => (prefix ? this.#all(key, read, revision) : this.#one(key, read, revision));
     return changesOf(this.#requests, key, list, options);
   }
 
-  async #all(prefix: string, options: EntryOptions): Promise<Listing> {
+  async #all(prefix: string, options: EntryOptions, atRevision?: number): Promise<Listing> {
     const entries: Entry[] = [];
     let revision = 0;
-    for await (const page of this.#pages(prefix, options)) {
+    for await (const page of this.#pages(prefix, options, atRevision)) {
       for (const entry of page.entries) entries.push(entry);
       revision ||= page.revision;
     }
@@ -175,20 +175,19 @@ export class BrowserClient {
   }
 
   /** One key as a list: the range of a prefix that only this key can have would need its end. */
-  async #one(key: string, options: EntryOptions): Promise<Listing> {
-    const { signal } = options;
-    const response = await this.#requests.send(this.#requests.urlOf(key, '?count'), signal ? { signal } : {});
-    const { revision } = (await response!.json()) as { revision: number };
-    const entry = await this.getEntry(key, options);
-    // A later change comes as an event.
-    return { entries: entry === undefined || entry.revision > revision ? [] : [entry], revision };
+  async #one(key: string, { signal, authors }: EntryOptions, atRevision?: number): Promise<Listing> {
+    const get = (query: string) => this.#requests.send(this.#requests.urlOf(key, query), signal ? { signal } : {});
+    const revision = atRevision ?? ((await (await get('?count'))!.json()) as { revision: number }).revision;
+    const response = await get(`?rev=${revision}${pastQuery({ authors })}`);
+    return { entries: response === undefined ? [] : [entryOf((await response.json()) as WirePair)], revision };
   }
 
-  async *#pages(prefix: string, options: EntryOptions): AsyncGenerator<Listing, void> {
+  async *#pages(prefix: string, options: EntryOptions, atRevision?: number): AsyncGenerator<Listing, void> {
     const { signal } = options;
+    const start = atRevision === undefined ? pastQuery({ at: options.at }) : `&rev=${atRevision}`;
     for (let cursor: string | undefined = ''; cursor !== undefined; ) {
       // The cursor knows the revision.
-      const place: string = cursor === '' ? pastQuery({ at: options.at }) : `&cursor=${encodeURIComponent(cursor)}`;
+      const place: string = cursor === '' ? start : `&cursor=${encodeURIComponent(cursor)}`;
       const url = this.#requests.urlOf(
         prefix,
         `?prefix&limit=${PAGE}${place}${pastQuery({ authors: options.authors })}`,

@@ -15,6 +15,9 @@ import { Watch, type WatchHost } from './watch.ts';
 /** Limit on the watches of one client, because each uses memory of the server. */
 export const WATCHES_MAX = 10_000;
 
+/** Asks Roster's gRPC proxy to end the stream when it loses the store, so that the watches verify its history. */
+export const VERIFIES_HEADER = 'x-roster-verifies-history';
+
 /** Limit on the watches that verify the store's history concurrently. */
 const VERIFYING_MAX = 32;
 
@@ -66,7 +69,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
           for (const watch of [...this.#watches]) watch.unreachable(error);
         },
       },
-      { requireLeader: true },
+      { requireLeader: true, metadata: { [VERIFIES_HEADER]: 'true' } },
     );
   }
 

@@ -63,6 +63,11 @@ export async function follow(context: Context, what: Followed): Promise<void> {
     });
     for await (const item of told(context, items)) {
       if (item.kind === 'compacted') {
+        if (item.reset) {
+          context.warn(`the store was restored or rebuilt; continuing after its revision ${item.compactRevision}`);
+          next = item.compactRevision + 1;
+          continue;
+        }
         if (!stood && !what.resume) throw cancelled(context, COMPACTED);
         next = await catchUp(context, what, next, item.compactRevision);
       } else {

@@ -103,6 +103,7 @@ class Mirror {
     const { client, io } = this.#context;
     const source = fromByteString(this.#from);
     for await (const item of client.watch(source, { prefix: true, start_revision: next, signal: io.signal })) {
+      if (item.kind === 'compacted' && item.reset) throw new CommandError('the source was restored or rebuilt');
       if (item.kind === 'compacted') throw rosterError('Compacted');
       if (item.kind !== 'events') continue;
       await this.#apply(

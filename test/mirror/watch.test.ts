@@ -1,8 +1,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { rm } from 'node:fs/promises';
 import { connect as connectHttp2, createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect as connectBrowser } from '../../client/browser/index.ts';
 import type { WatchItem, WatchOptions } from '../../client/api.ts';
 import { Client } from '../../client/client.ts';
 import { prefixRange } from '../../client/key.ts';
@@ -10,11 +13,13 @@ import type { KeyCalls } from '../../client/key-calls.ts';
 import { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { mirror } from '../../client/mirror/mirror.ts';
 import { NamespacedClient } from '../../client/namespaced-client.ts';
+import { Actor } from '../e2e/road/stage.ts';
+import { proxyOf } from '../grpc-proxy/start.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { readMetric } from '../support/metrics.ts';
 import { findPeer } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { startRoster } from '../support/roster.ts';
+import { rosterctlMain, startRoster } from '../support/roster.ts';
 import { slowLine } from '../support/slow-line.ts';
 
 function open(endpoint: string): Client {
@@ -179,4 +184,44 @@ it.skipIf(etcd === undefined)("is confirmed through etcd's gRPC proxy, which has
     for (const { confirmed } of watches) await confirmed();
   }
   expect(watches.map(({ state }) => state.doubts)).toEqual([[], []]);
+});
+
+it("notices a rebuild through Roster's gRPC proxy, in a browser and in rosterctl", async () => {
+  const store = await startRoster();
+  const line = await slowLine(store.endpoint);
+  const proxy = await proxyOf(line.endpoint);
+  const ctl = new Actor(process.execPath, [rosterctlMain, '--endpoints', line.endpoint, 'watch', '/w/a', '--rev', '1']);
+  const stop = new AbortController();
+  vi.stubGlobal('WebSocket', WebSocket);
+  onTestFinished(async () => {
+    stop.abort();
+    vi.unstubAllGlobals();
+    await Promise.all([ctl.end('SIGKILL'), proxy.close()]);
+    await Promise.all([line.close(), store.stop()]);
+  });
+  const [client, proxied] = [open(store.endpoint), open(proxy.endpoint)];
+  for (const key of ['/other', '/other', '/w/a']) await client.put(key, 'old');
+  const { items } = monitor(proxied, { start_revision: 1 });
+  const options = { prefix: true, initial: true, signal: stop.signal };
+  const changes = collect(connectBrowser(`http://${line.endpoint}`).watch('/w/', options));
+  await ctl.listening;
+  await expect.poll(() => [items.length, changes.length]).toEqual([1, 1]);
+
+  line.refuses = true;
+  await store.kill();
+  await rm(store.dataDir, { recursive: true });
+  await store.start();
+  await client.put('/w/b', 'new');
+  line.refuses = false;
+  await expect.poll(() => summarize(items)).toEqual([4, { kind: 'compacted', compactRevision: 2, reset: true }]);
+  await expect
+    .poll(() => changes.map(({ type, key }) => `${type} ${key}`))
+    .toEqual(['put /w/a', 'put /w/b', 'delete /w/a']);
+  await ctl.says('the store was restored or rebuilt');
+
+  const again = monitor(proxied);
+  await again.confirmed();
+  await client.put('/w/c', 'new');
+  await expect.poll(() => summarize(again.items)).toEqual([3]);
+  expect(again.state.doubts).toEqual([]);
 });

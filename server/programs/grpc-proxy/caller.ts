@@ -3,6 +3,7 @@
  * authenticates each of them; the proxy verifies nothing.
  */
 import type { RequestMetadata } from '../../../client/endpoint.ts';
+import { VERIFIES_HEADER } from '../../../client/watch/watch-hub.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
@@ -38,6 +39,10 @@ export function callerOf(call: CallContext): Caller {
 
 export function wantsLeader(call: CallContext): boolean {
   return call.metadata('hasleader') === 'true';
+}
+
+export function verifiesHistory(call: CallContext): boolean {
+  return call.metadata(VERIFIES_HEADER) === 'true';
 }
 
 /** Fires when the caller disconnects or its deadline passes. */

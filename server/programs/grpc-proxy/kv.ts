@@ -93,6 +93,11 @@ async function range(world: KvWorld, call: CallContext, request: m.RangeRequest)
       // The member is behind a revision that a client has already seen: repeat the read as a linearizable one.
       response = await callFor(upstream, rpcs.range, call, { ...request, serializable: false });
     }
+    const revision = response.header?.revision ?? floor;
+    if (!request.serializable && revision < floor) {
+      revisions.rewind(revision);
+      cache.clear();
+    }
     // The cache holds responses without the namespace's prefix, which is the same for all callers.
     const answer = namespace.rangeAnswer(revisions.seen(response));
     reading.keep(answer);

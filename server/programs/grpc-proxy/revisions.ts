@@ -8,6 +8,11 @@ export class Revisions {
     return this.#latest;
   }
 
+  /** The store was restored or rebuilt, and has only reached `revision`. */
+  rewind(revision: number): void {
+    this.#latest = revision;
+  }
+
   /** Records the revision in the header of `response`, and returns the response. */
   seen<T extends WithHeader>(response: T): T {
     const revision = response.header?.revision ?? 0;

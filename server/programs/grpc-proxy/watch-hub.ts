@@ -42,6 +42,8 @@ export interface WatchCounts {
 /** The hub's view of a client's stream. */
 export interface HubMember {
   readonly wantsLeader: boolean;
+  /** The client must learn of every interruption, because the store may have been restored meanwhile. */
+  readonly verifiesHistory: boolean;
   /** The response to a progress request. */
   progress(header: ResponseHeader): void;
   /** Ends the stream, because its watches cannot continue. */
@@ -250,7 +252,9 @@ export class WatchHub {
     this.#forgetStream();
     const final = FINAL.has(error.status);
     const leaderless = error.code === 'NoLeader';
-    for (const member of [...this.members]) if (final || (leaderless && member.wantsLeader)) member.fail(error);
+    for (const member of [...this.members]) {
+      if (final || member.verifiesHistory || (leaderless && member.wantsLeader)) member.fail(error);
+    }
   }
 
   #forgetStream(): void {

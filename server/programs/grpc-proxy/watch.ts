@@ -13,7 +13,7 @@ import { type Event, FilterType, type ResponseHeader } from '../../../core/wire/
 import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import type { Broadcast, Receiver } from './broadcast.ts';
-import { callerOf, wantsLeader } from './caller.ts';
+import { callerOf, verifiesHistory, wantsLeader } from './caller.ts';
 import { type HubMember, WatchHub, type WatchWorld } from './watch-hub.ts';
 
 /** Watches on one client's stream; the same limit as a member's. */
@@ -48,6 +48,7 @@ export function watchMethods(world: WatchWorld): Method[] {
 
 class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   readonly wantsLeader: boolean;
+  readonly verifiesHistory: boolean;
   blocked = false;
   readonly #world: WatchWorld;
   readonly #hub: WatchHub;
@@ -77,6 +78,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#onEnd = onEnd;
     this.#hold = call.requests?.hold();
     this.wantsLeader = wantsLeader(call);
+    this.verifiesHistory = verifiesHistory(call);
     hub.members.add(this);
     responder.onDrain = () => this.#drained();
   }
