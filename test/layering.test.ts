@@ -65,7 +65,7 @@ const allowed: Record<string, readonly string[]> = {
   'lib/go-template': ['lib/text', 'core/util'],
   // What people write: YAML, TOML and JSON, for all programs.
   'lib/formats': ['lib/text', 'lib/host', 'core/util'],
-  'lib/formats/schema': ['lib/formats', 'model', 'core/util'],
+  'lib/formats/schema': ['lib/formats', 'core/util'],
   // What one program writes to the store and another reads. The console's pages do, too.
   model: [],
 
@@ -159,7 +159,15 @@ const allowed: Record<string, readonly string[]> = {
     'server/config',
     'core',
   ],
-  'server/api/spring': ['lib/formats', 'lib/grpc/call', 'server/api/http', 'server/api/kv', 'server/api/rpc', 'core'],
+  'server/api/spring': [
+    'model',
+    'lib/formats',
+    'lib/grpc/call',
+    'server/api/http',
+    'server/api/kv',
+    'server/api/rpc',
+    'core',
+  ],
   'server/api/v2': [
     'lib/text',
     'lib/formats/schema',
@@ -433,6 +441,11 @@ describe('layering', () => {
     };
     for (const file of files.filter((path) => path.startsWith('core/'))) visit(file);
     expect(circles).toEqual([]);
+  });
+
+  it('lib/ imports neither the model nor a product', () => {
+    const imported = rooms.filter((room) => isWithin(room, 'lib')).flatMap(importedRooms);
+    expect(imported.filter((room) => !isWithin(room, 'lib') && !isWithin(room, 'core'))).toEqual([]);
   });
 
   it('a floor of the server imports no floor above it', () => {

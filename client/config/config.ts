@@ -8,6 +8,8 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 import { sleep, within } from '../../lib/host/wait.ts';
+import { isOption, mergeLayers } from '../../model/config/layers.ts';
+import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
 import { type KeyRange, prefixRange } from '../key.ts';
@@ -16,7 +18,6 @@ import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { type RangeList, readConfirmed, waitForChange } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
-import { type ConfigTree, isOption, mergeLayers } from './layers.ts';
 import type { ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
@@ -145,7 +146,7 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   protected async interpret({ layers }: Snapshot): Promise<T> {
     const decrypted = await this.#decrypt(layers);
-    if (this.#schema === undefined) return mergeLayers(decrypted ?? layers) as T;
+    if (this.#schema === undefined) return toPlain(mergeLayers(decrypted ?? layers)) as T;
     return decrypted === undefined
       ? validate(this.#schema, layers)
       : validateDecrypted(this.#schema, decrypted, layers);

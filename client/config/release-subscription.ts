@@ -2,6 +2,7 @@
 import { byteStringToUtf8, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
+import { isOption } from '../../model/config/layers.ts';
 import { type Assignment, assignRelease, describeOutcome, loadRelease } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
@@ -12,7 +13,6 @@ import type { KeyCalls } from '../key-calls.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
 import { ClientStore } from '../model-store.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
-import { isOption } from './layers.ts';
 import { ReleaseReporter } from './release-reporter.ts';
 
 interface LayerAssignment extends Assignment {

@@ -16,3 +16,7 @@ export interface SchemaIssue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
+
+export function readIssuePath({ path = [] }: SchemaIssue): string[] {
+  return Array.from(path, (part) => String(typeof part === 'object' ? part.key : part));
+}

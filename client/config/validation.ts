@@ -1,14 +1,15 @@
 /** Checks a configuration against the application's schema, and words the error, which may be written to the store. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import type { Layer } from '../live/snapshot-file.ts';
-import { mergeLayers } from './layers.ts';
-import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.ts';
+import { mergeLayers } from '../../model/config/layers.ts';
+import { validateTree } from './list-inference.ts';
+import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 
 const HIDDEN = 'the reason is hidden, because it may quote a secret';
 
 /** Rejects with the keys that are invalid, or with the error that the schema throws. */
 export async function validate<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<T> {
-  const result = await schema['~standard'].validate(mergeLayers(layers));
+  const result = await validateTree(schema, mergeLayers(layers));
   if (result.issues === undefined) return result.value;
   const reasons = result.issues.map((issue) => describeIssue(issue, layers));
   if (layers.every(({ values }) => Object.keys(values).length === 0)) {
@@ -41,20 +42,20 @@ export async function validateDecrypted<T>(
 /** Undefined if the schema throws. */
 async function attempt<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<SchemaResult<T> | undefined> {
   try {
-    return await schema['~standard'].validate(mergeLayers(layers));
+    return await validateTree(schema, mergeLayers(layers));
   } catch {
     return undefined;
   }
 }
 
 function describeIssue(issue: SchemaIssue, layers: readonly Layer[]): string {
-  const name = pathNames(issue).join('/');
+  const name = readIssuePath(issue).join('/');
   return `${storedKey(name, layers) ?? (name || 'all keys')}: ${issue.message}`;
 }
 
 /** The rest of the path may lead into a parsed secret. */
 function nearestStoredKey(issue: SchemaIssue, layers: readonly Layer[]): string {
-  for (const names = pathNames(issue); names.length > 0; names.pop()) {
+  for (const names = readIssuePath(issue); names.length > 0; names.pop()) {
     const key = storedKey(names.join('/'), layers);
     if (key !== undefined) return key;
   }
@@ -65,9 +66,6 @@ function storedKey(name: string, layers: readonly Layer[]): string | undefined {
   const layer = layers.findLast(({ values }) => Object.hasOwn(values, name));
   return layer && layer.prefix + name;
 }
-
-const pathNames = ({ path = [] }: SchemaIssue): string[] =>
-  path.map((part) => String(typeof part === 'object' ? part.key : part));
 
 const invalid = (reasons: readonly string[]): Error =>
   otherError(GrpcStatus.FAILED_PRECONDITION, `the configuration is not valid: ${reasons.join('; ')}`);

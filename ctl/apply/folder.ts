@@ -15,6 +15,7 @@ import {
 import { formatOf, SUFFIX } from '../../lib/formats/format-of.ts';
 import type { parseValues } from '../../lib/formats/value-file.ts';
 import { compileGlob, type Glob } from '../../lib/text/glob.ts';
+import { flattenTree } from '../../model/config/tree.ts';
 import { CommandError, Exit } from '../context.ts';
 import { humanBytes } from '../output/text.ts';
 import type { Wanted } from '../state/changes.ts';
@@ -135,7 +136,7 @@ class FolderReader {
     }
     const folder = key === undefined ? '' : `${key.replace(SUFFIX, '')}/`;
     try {
-      for (const [option, content] of this.#parse!(shown(path), value)) {
+      for (const [option, content] of flattenTree(this.#parse!(shown(path), value))) {
         this.#add({ key: folder + utf8ToByteString(option.slice(1)), value: Buffer.from(content as string), path });
       }
     } catch (error) {

@@ -3,10 +3,11 @@
  * `client.config` of the client library.
  */
 import type { Command } from 'commander';
-import { isOption } from '../../client/config/layers.ts';
+import { isOption } from '../../model/config/layers.ts';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
+import { type Directory, findNode, listValues, setValue, splitKey } from '../../model/config/tree.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
 import { pagesOf } from '../keys/pages.ts';
@@ -27,7 +28,7 @@ interface Option {
   /** The key without the prefix of its layer. */
   key: ByteString;
   value: Uint8Array;
-  /** The layers that have it, the effective one last. */
+  /** The layers whose values it replaces, followed by its own. */
   layers: ByteString[];
 }
 
@@ -65,7 +66,7 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
   const releases = await Promise.all(args.map((arg) => releaseAt(context, arg)));
   const layers = args.map((arg, i) => releases[i]?.prefix ?? folderOf({ prefix: arg, separator: '/' }));
   const released = new Map(releases.flatMap((release) => (release === undefined ? [] : [[release.prefix, release]])));
-  const options = await merged(context, layers, await revisionFor(context, flags.at, flags.rev), released);
+  const options = await readOptions(context, layers, await revisionFor(context, flags.at, flags.rev), released);
   if (options.length === 0) context.warn(`there are no options below ${layers.map(shownKey).join(' and ')}`);
   const rows = options.map(({ key, value, layers: sources }) => {
     const [origin, ...overridden] = sources.map((layer) => byteStringToUtf8(layer)).reverse();
@@ -107,27 +108,31 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
   });
 }
 
+const compareKeys = (a: { key: ByteString }, b: { key: ByteString }): number => (a.key < b.key ? -1 : 1);
+
 /** Reads all layers at one revision. Options are sorted by key. */
-async function merged(
+async function readOptions(
   context: Context,
   layers: readonly ByteString[],
   at: number,
   released: ReadonlyMap<ByteString, Released>,
 ): Promise<Option[]> {
-  const options = new Map<ByteString, Option>();
+  const tree: Directory<Option> = new Map();
   const add = (layer: ByteString, pairs: readonly KeyValue[]) => {
     for (const { key, value } of pairs) {
       if (!isOption(key, layer, layers)) continue;
       const option = key.slice(layer.length);
-      const earlier = options.get(option)?.layers ?? [];
-      options.set(option, { key: option, value, layers: [...earlier, layer] });
+      const path = splitKey(option);
+      const replaced = new Set(listValues(findNode(tree, path)).flatMap((earlier) => earlier.layers));
+      const overridden = layers.filter((other) => other !== layer && replaced.has(other));
+      setValue(tree, path, { key: option, value, layers: [...overridden, layer] });
     }
   };
   let revision = at;
   for (const layer of layers) {
     const release = released.get(layer);
     if (release !== undefined) {
-      add(layer, pairsOf(release.record, layer));
+      add(layer, pairsOf(release.record, layer).toSorted(compareKeys));
       continue;
     }
     for await (const page of pagesOf(context.client, prefixRange(fromByteString(layer)), revision, context.call)) {
@@ -135,5 +140,5 @@ async function merged(
       add(layer, page.kvs);
     }
   }
-  return [...options.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+  return listValues(tree).sort(compareKeys);
 }

@@ -6,7 +6,13 @@ import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../lib/formats/schema/refusal.ts';
 import { Schema, SchemaError } from '../../lib/formats/schema/schema.ts';
-import { nearestPrefix, SCHEMAS_PREFIX, unfitPrefix } from '../../model/schemas/schema.ts';
+import {
+  formatSchemaKey,
+  groupBySchema,
+  KEY_SYNTAX,
+  readSchemaKey,
+  SCHEMAS_PREFIX,
+} from '../../model/schemas/schema.ts';
 import { CommandError, type Context } from '../context.ts';
 import { schemaHint } from '../hints.ts';
 import { pagesOf } from '../keys/pages.ts';
@@ -25,14 +31,14 @@ export async function schemaPrefixes({ client, call }: Context): Promise<Set<Byt
   for await (const { kvs } of pagesOf(client, prefixRange(fromByteString(SCHEMAS_PREFIX)), 0, call, {
     keys_only: true,
   })) {
-    for (const { key } of kvs) prefixes.add(key.slice(SCHEMAS_PREFIX.length));
+    for (const prefix of kvs.flatMap(({ key }) => readSchemaKey(key) ?? [])) prefixes.add(prefix);
   }
-  return new Set([...prefixes].filter((prefix) => unfitPrefix(prefix) === undefined));
+  return prefixes;
 }
 
 /** The stored schema of exactly this prefix. */
 export async function storedSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
-  return (await client.range({ key: SCHEMAS_PREFIX + prefix }, call)).kvs[0]?.value;
+  return (await client.range({ key: formatSchemaKey(prefix) }, call)).kvs[0]?.value;
 }
 
 /** The values that do not fit. Only the first are named. */
@@ -82,13 +88,7 @@ export class Misfits {
 export async function refuseMisfits(context: Context, changes: readonly Change[], isWayBack = false): Promise<void> {
   const pairs = changes.flatMap(({ after }) => after ?? []);
   if (pairs.length === 0) return;
-  const prefixes = await readable(context);
-  const groups = new Map<ByteString, Pair[]>();
-  for (const pair of pairs) {
-    const prefix = nearestPrefix(pair.key, prefixes);
-    if (prefix !== undefined) (groups.get(prefix) ?? groups.set(prefix, []).get(prefix)!).push(pair);
-  }
-  for (const [prefix, group] of groups) {
+  for (const [prefix, group] of groupBySchema(pairs, await readable(context))) {
     const stored = await storedSchema(context, prefix);
     if (stored === undefined) continue;
     const misfits = new Misfits();
@@ -114,7 +114,7 @@ async function readable(context: Context): Promise<Set<ByteString>> {
 
 function parsed(prefix: ByteString, stored: Uint8Array): Schema {
   try {
-    return Schema.parse(Buffer.from(stored).toString());
+    return Schema.parse(Buffer.from(stored).toString(), KEY_SYNTAX);
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error;
     const failure = new CommandError(`the schema of ${shownKey(prefix)} is not valid: ${error.message}`);

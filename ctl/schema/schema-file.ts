@@ -6,7 +6,7 @@ import { parseJson } from '../../lib/formats/json.ts';
 import { Schema } from '../../lib/formats/schema/schema.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
 import { messageOf } from '../../lib/host/log.ts';
-import { SCHEMA_BYTES_MAX } from '../../model/schemas/schema.ts';
+import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../model/schemas/schema.ts';
 import { CommandError, Exit, type Io } from '../context.ts';
 import { readLimited } from '../limited-input.ts';
 
@@ -31,7 +31,7 @@ export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Sc
     const forms = [JSON.stringify(data ?? null, undefined, 2), JSON.stringify(data ?? null)];
     const text = forms.find((form) => Buffer.byteLength(form) <= SCHEMA_BYTES_MAX);
     if (text === undefined) throw new Error(TOO_LARGE);
-    return { schema: withRules(Schema.parse(text)), text: Buffer.from(text) };
+    return { schema: withRules(Schema.parse(text, KEY_SYNTAX)), text: Buffer.from(text) };
   } catch (error) {
     const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error);
     throw new CommandError(`${file === '-' ? 'standard input' : file}: ${cause}`, Exit.INVALID_INPUT);

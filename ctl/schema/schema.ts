@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, bytesEqual, fromByteString } from '../../core/util/bytes.ts';
 import type { Schema } from '../../lib/formats/schema/schema.ts';
-import { nearestPrefix, SCHEMAS_PREFIX, unfitPrefix } from '../../model/schemas/schema.ts';
+import { findSchemaPrefix, formatSchemaKey, validateSchemaPrefix } from '../../model/schemas/schema.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
@@ -62,7 +62,7 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
   if (!deletes) context.print(Buffer.from(stored).toString().trimEnd());
   else if (flags.plan === true) planned(context);
   else {
-    await context.client.deleteRange({ key: SCHEMAS_PREFIX + prefix }, context.call);
+    await context.client.deleteRange({ key: formatSchemaKey(prefix) }, context.call);
     context.print(`Deleted the schema of ${shownKey(prefix)}.`);
   }
 }
@@ -76,7 +76,7 @@ async function list(context: Context): Promise<void> {
 async function noSchema(context: Context, prefix: ByteString): Promise<CommandError> {
   const failure = new CommandError(`${shownKey(prefix)} has no schema`);
   // The user may lack the permission to list all schemas.
-  const outer = nearestPrefix(prefix, await schemaPrefixes(context).catch(() => new Set()));
+  const outer = findSchemaPrefix(prefix, await schemaPrefixes(context).catch(() => new Set()));
   if (outer !== undefined) failure.hint = `the schema of ${shownKey(outer)} applies to it`;
   return failure;
 }
@@ -88,7 +88,7 @@ function planned(context: Context): void {
 
 async function set(context: Context, prefix: ByteString, file: string, flags: SchemaFlags): Promise<void> {
   const name = shownKey(prefix);
-  const unfit = unfitPrefix(prefix);
+  const unfit = validateSchemaPrefix(prefix);
   if (unfit !== undefined) throw new CommandError(`${name}: ${unfit}`, Exit.BAD_ARGUMENTS);
   const { schema, text } = await readSchemaFile(context.io, file);
   const before = await checkValues(context, prefix, schema, 0);
@@ -103,7 +103,7 @@ async function set(context: Context, prefix: ByteString, file: string, flags: Sc
   const stored = await storedSchema(context, prefix);
   if (stored !== undefined && bytesEqual(stored, text)) return context.print(`${name} has this schema already.`);
   if (flags.plan === true) return planned(context);
-  await context.client.put(fromByteString(SCHEMAS_PREFIX + prefix), text, context.call);
+  await context.client.put(fromByteString(formatSchemaKey(prefix)), text, context.call);
   context.print(
     (await storeChecks(context))
       ? `From now on, the store checks each write below ${name}.`
@@ -128,7 +128,7 @@ async function checkValues(context: Context, prefix: ByteString, schema: Schema,
   try {
     let read = 0;
     for await (const page of pagesOf(context.client, prefixRange(fromByteString(prefix)), 0, context.call)) {
-      const own = page.kvs.filter((kv) => kv.mod_revision >= since && nearestPrefix(kv.key, prefixes) === prefix);
+      const own = page.kvs.filter((kv) => kv.mod_revision >= since && findSchemaPrefix(kv.key, prefixes) === prefix);
       await result.misfits.check(prefix, schema, own);
       result.values += own.length;
       result.revision = page.revision;

@@ -43,3 +43,7 @@ function isBeginning(text: string): boolean {
     return at === undefined ? message.startsWith('Unexpected end') : Number(at) >= text.length;
   }
 }
+
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,13 +1,11 @@
 /**
- * Parses a file of values (YAML, JSON or TOML) into keys: `database: {host: x}` becomes `/database/host`, and list
- * items are numbered from 0. Scalars have the same text as in confd, which follows YAML 1.1: `yes` is `true`, `0644` is
- * `420`.
+ * Parses a file of values (YAML, JSON or TOML) into a tree, in which list items are numbered from 0. Scalars have the same
+ * text as in confd, which follows YAML 1.1: `yes` is `true`, `0644` is `420`.
  */
 import { decodeText } from '../../core/util/decode-text.ts';
 import { messageOf } from '../host/log.ts';
 import { type KeyValueText, valueText } from '../text/byte-text.ts';
 import { formatPlain } from '../text/format-float.ts';
-import { cleanPath } from '../text/go-path.ts';
 import { formatOf } from './format-of.ts';
 import { parseJson } from './json.ts';
 import { parseToml, TomlDate } from './toml.ts';
@@ -48,8 +46,10 @@ export class ValueFileError extends Error {
   override name = 'ValueFileError';
 }
 
-/** Returns the keys and values in the content of a file; an empty file has none. Throws {@link ValueFileError}. */
-export function parseValues(path: string, bytes: Uint8Array): Map<string, KeyValueText> {
+export type ValueTree = Map<string, KeyValueText | ValueTree>;
+
+/** Omits null values. Throws {@link ValueFileError}. */
+export function parseValues(path: string, bytes: Uint8Array): ValueTree {
   const refuse = (why: string) => new ValueFileError(`${path}: ${why}`);
   let root: unknown;
   let text: string;
@@ -59,23 +59,23 @@ export function parseValues(path: string, bytes: Uint8Array): Map<string, KeyVal
   } catch (error) {
     throw refuse(messageOf(error));
   }
-  const pairs = new Map<string, KeyValueText>();
-  if (root === undefined || root === null) return pairs;
+  if (root === undefined || root === null) return new Map();
   if (typeof root !== 'object' || Array.isArray(root)) throw refuse('expected names with values at the top level');
   // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
   const damaged = text.includes('\ufffd') && !Buffer.from(bytes).includes('\ufffd');
-  const walk = (value: unknown, key: string): void => {
-    if (value === null || value === undefined) return;
-    if (typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate)) {
-      for (const [name, item] of Object.entries(value)) walk(item, cleanPath(`${key}/${name}`));
-      return;
+  const toTree = (container: object, parent: string): ValueTree => {
+    const tree: ValueTree = new Map();
+    for (const [name, value] of Object.entries(container)) {
+      if (value === null || value === undefined) continue;
+      const key = `${parent}/${name}`;
+      const isContainer = typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate);
+      const node = isContainer ? toTree(value, key) : scalar(value);
+      if (damaged && !isContainer && `${key}${String(scalar(value))}`.includes('\ufffd')) {
+        throw refuse(`the value of ${key} is not UTF-8; save the file in that encoding`);
+      }
+      tree.set(name, node);
     }
-    const found = scalar(value);
-    if (damaged && `${key}${String(found)}`.includes('\ufffd')) {
-      throw refuse(`the value of ${key} is not UTF-8; save the file in that encoding`);
-    }
-    pairs.set(key, found);
+    return tree;
   };
-  walk(root, '');
-  return pairs;
+  return toTree(root, '');
 }

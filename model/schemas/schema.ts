@@ -1,15 +1,32 @@
 /** Where the schemas of prefixes are stored, and which one applies to a key. */
+import { ENCRYPTED } from '../config/sealed-text.ts';
+import { isListIndex, splitKey } from '../config/tree.ts';
 import { ownPrefixAt } from '../prefixes.ts';
 
-/** The key of a schema is this prefix and the one that it applies to. */
+/** Followed by the prefix that the schema applies to. */
 export const SCHEMAS_PREFIX = '/_roster/schemas/';
 export const SCHEMA_BYTES_MAX = 64 * 1024;
 export const SCHEMAS_MAX = 1_000;
 /** Bounds the search for the schema of a key. */
 const PREFIX_BYTES_MAX = 1_024;
 
-/** Why `prefix` cannot have a schema; undefined if it can. */
-export function unfitPrefix(prefix: string): string | undefined {
+/** What the JSON Schema checker needs to know about keys and values. */
+export const KEY_SYNTAX = { splitKey, isListIndex, secret: ENCRYPTED } as const;
+
+interface PrefixSet {
+  has(prefix: string): boolean;
+}
+
+export const formatSchemaKey = (prefix: string): string => SCHEMAS_PREFIX + prefix;
+
+/** The prefix that the schema at `key` applies to. Undefined for an invalid one, which etcd and older members accept. */
+export function readSchemaKey(key: string): string | undefined {
+  const prefix = key.slice(SCHEMAS_PREFIX.length);
+  return key.startsWith(SCHEMAS_PREFIX) && validateSchemaPrefix(prefix) === undefined ? prefix : undefined;
+}
+
+/** Returns why `prefix` cannot have a schema, or undefined if it can. */
+export function validateSchemaPrefix(prefix: string): string | undefined {
   const own = ownPrefixAt(prefix);
   if (own !== undefined) return `a schema must not apply to Roster's own keys below ${own}`;
   if (!prefix.endsWith('/')) return 'the prefix of a schema must end with a slash';
@@ -17,12 +34,28 @@ export function unfitPrefix(prefix: string): string | undefined {
   return undefined;
 }
 
-/** The longest of `prefixes` that `key` begins with. Each of them ends with a slash. */
-export function nearestPrefix(key: string, prefixes: { has(prefix: string): boolean }): string | undefined {
+/** Only the schema with the longest matching prefix applies. Each of `prefixes` ends with a slash. */
+export function findSchemaPrefix(key: string, prefixes: PrefixSet): string | undefined {
   for (let at = key.lastIndexOf('/', PREFIX_BYTES_MAX - 1); at >= 0; at = key.lastIndexOf('/', at - 1)) {
     const prefix = key.slice(0, at + 1);
     if (prefixes.has(prefix)) return prefix;
     if (at === 0) break;
   }
   return undefined;
+}
+
+/** Groups pairs by the prefix of their schema, and omits those that have none. */
+export function groupBySchema<P extends { readonly key: string }>(
+  pairs: readonly P[],
+  prefixes: PrefixSet,
+): Map<string, P[]> {
+  const groups = new Map<string, P[]>();
+  for (const pair of pairs) {
+    const prefix = findSchemaPrefix(pair.key, prefixes);
+    if (prefix === undefined) continue;
+    const group = groups.get(prefix) ?? [];
+    group.push(pair);
+    groups.set(prefix, group);
+  }
+  return groups;
 }

@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { isOption, mergeLayers } from '../../client/config/layers.ts';
+import { isOption, mergeLayers } from '../../model/config/layers.ts';
+import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
 
 describe('the layers of a configuration', () => {
   const merge = (...layers: Record<string, string>[]) =>
-    mergeLayers(layers.map((values, i) => ({ prefix: `${i}/`, values })));
+    toPlain(mergeLayers(layers.map((values) => ({ values })))) as ConfigTree;
 
   it('make one tree, in which the last layer wins', () => {
     expect(merge({ 'db/host': 'a', 'db/port': '1', name: 'x' }, { 'db/host': 'b' }, { '/db//port': '2' })).toEqual({

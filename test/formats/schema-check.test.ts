@@ -5,13 +5,13 @@ import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { brokenRule } from '../../lib/formats/schema/check.ts';
 import { refusalText, refusingPrefix } from '../../lib/formats/schema/refusal.ts';
 import { Schema } from '../../lib/formats/schema/schema.ts';
-import { nearestPrefix } from '../../model/schemas/schema.ts';
+import { KEY_SYNTAX, findSchemaPrefix } from '../../model/schemas/schema.ts';
 import { runs } from '../support/tier.ts';
 
 const SECRET = 'sealed(k1.wiulkiYPWtzf6J4GLWMlOqf2TlifTwTt9pARhLQl_-vyCw)';
 
 const check = (schema: object, key: string, value: string) =>
-  brokenRule(new Schema(schema), utf8ToByteString(key), utf8ToByteString(value));
+  brokenRule(new Schema(schema, KEY_SYNTAX), utf8ToByteString(key), utf8ToByteString(value));
 const ofValue = (rules: unknown, value: string, name = 'v') => check({ properties: { [name]: rules } }, name, value);
 
 describe('a value', () => {
@@ -51,7 +51,7 @@ describe('a value', () => {
   ])('of %j: %j', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
 
   it('may be any bytes unless the schema asks for a type', () => {
-    const schema = new Schema({ properties: { logo: { title: 'Logo' }, name: { type: 'string' } } });
+    const schema = new Schema({ properties: { logo: { title: 'Logo' }, name: { type: 'string' } } }, KEY_SYNTAX);
     expect(brokenRule(schema, 'logo', '\xff\x00')).toBeUndefined();
     expect(brokenRule(schema, 'name', '\xff\x00')).toBe('expected a text in UTF-8');
   });
@@ -108,7 +108,7 @@ describe('a key', () => {
     const prefixes = new Set(['/a/', '/a/b/', 'c/']);
     const keys = ['/a/b/c', '/a/bc', '/a', '/', 'c/', '', `/a/${'/'.repeat(5_000)}`];
     const nearest = ['/a/b/', '/a/', undefined, undefined, 'c/', undefined, '/a/'];
-    expect(keys.map((key) => nearestPrefix(key, prefixes))).toEqual(nearest);
+    expect(keys.map((key) => findSchemaPrefix(key, prefixes))).toEqual(nearest);
   });
 });
 
@@ -143,7 +143,7 @@ describe('a document', () => {
       c: z.record(z.string().regex(/^[ab]$/), z.boolean().nullable()).optional(),
       d: z.tuple([z.literal('x'), z.string().max(1)]).optional(),
     });
-    const schema = new Schema(z.toJSONSchema(z.object({ v: member })));
+    const schema = new Schema(z.toJSONSchema(z.object({ v: member })), KEY_SYNTAX);
     const scalar = fc.constantFrom(0, 1, 1.5, 6, -1, 'x', 'y', 'xy', true, null);
     const names = fc.constantFrom('a', 'b', 'z');
     const any = fc.oneof(scalar, fc.array(scalar, { maxLength: 3 }), fc.dictionary(names, scalar, { maxKeys: 2 }));
@@ -189,7 +189,7 @@ describe('a schema', () => {
     ['{"$ref": "https://example.com/a.json"}', /must point into this schema/],
     ['{"$ref": "#/$defs/a"}', /the schema has no #\/\$defs\/a$/],
     ['{"$ref": "#/$defs/a", "$defs": {"a": {"anyOf": [{"$ref": "#"}]}}}', /refers to itself/],
-  ])('is refused: %s', (text, message) => expect(() => Schema.parse(text)).toThrow(message));
+  ])('is refused: %s', (text, message) => expect(() => Schema.parse(text, KEY_SYNTAX)).toThrow(message));
 
   it('may have annotations, keywords of others, and folders of any depth', () => {
     const tree = { title: 'A', markdownDescription: 'B', 'x-max': 1, additionalProperties: { $ref: '#' } };

@@ -34,7 +34,8 @@ const PROD = {
   url: 'http://db1:80/${missing}/dflt/${x}',
   win: 'C:\\temp',
   only: { prod: 'yes' },
-  list: ['p'],
+  // Spring's formats replace the whole list instead.
+  list: ['p', 'b', 'c'],
 };
 
 let member: TestMember;

@@ -11,6 +11,7 @@ import { type Logger, messageOf } from '../../../lib/host/log.ts';
 import { isMountInternal, SETTLE_MS, settled } from '../../../lib/host/settled.ts';
 import type { KeyValueText } from '../../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
+import { flattenTree } from '../../../model/config/tree.ts';
 import { type Backend, BackendError, PairList, type Reading } from './backend.ts';
 
 /** Limit on the size of one file. */
@@ -169,7 +170,7 @@ export class FilesBackend implements Backend {
     } catch (error) {
       throw new BackendError(`cannot read ${path}: ${messageOf(error)}`);
     }
-    const pairs = parseValues(path, bytes);
+    const pairs = flattenTree(parseValues(path, bytes));
     this.#parsed.set(path, { stamp, pairs });
     return pairs;
   }

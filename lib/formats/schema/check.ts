@@ -10,8 +10,7 @@ import { isMisfit } from './verdict.ts';
  * check has no bound, because a pattern may backtrack: callers must set one.
  */
 export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
-  // As for programs (client/config/layers.ts), empty names do not count.
-  const names = byteStringToUtf8(name).split('/').filter(Boolean);
+  const names = schema.syntax.splitKey(byteStringToUtf8(name));
   if (names.length === 0) return undefined;
   if (names.length > DEPTH_MAX) return `the key has more than ${DEPTH_MAX} levels`;
   const verdict = evaluate(schema, schema.root, new KeyPath(names, { name: names.at(-1)!, bytes }));

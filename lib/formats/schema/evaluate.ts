@@ -3,8 +3,7 @@
  * as the type that the schema asks for. Only what is certainly wrong is a misfit.
  */
 import { similarNames } from '../../../core/util/similar-names.ts';
-import { isObject } from '../../../model/json.ts';
-import { ENCRYPTED, isSealed } from '../../../model/config/sealed-text.ts';
+import { isObject } from '../json.ts';
 import type { Keywords, Rules } from './keywords.ts';
 import { declaredTypes, readingOf, type StoredValue, TYPE_WORDS, typeOf, wantedTypes } from './readings.ts';
 import { countRule, numberRule, stringRule } from './scalars.ts';
@@ -22,15 +21,13 @@ export class KeyPath {
   }
 }
 
-const SECRET = new RegExp(`^(?:${ENCRYPTED.source})\\s*$`);
-const INDEX = /^(?:0|[1-9]\d*)$/;
 /** Limit on the allowed values that a message lists. */
 const LISTED_MAX = 12;
 
 /** `subject` is a {@link KeyPath}, or a value of JSON. */
 export function evaluate(schema: Schema, rules: Rules, subject: unknown): Verdict {
   if (typeof rules === 'boolean') return rules ? 'fits' : misfit('the schema allows nothing here');
-  if (typeof subject === 'string' && SECRET.test(subject)) return 'unknown';
+  if (typeof subject === 'string' && schema.secrets.isSecret(subject)) return 'unknown';
   const own = subject instanceof KeyPath ? ofFolder(schema, rules, subject) : ofValue(schema, rules, subject);
   if (isMisfit(own)) return own;
   const combined = all(ofCombinations(schema, rules, subject));
@@ -68,7 +65,7 @@ function* ofCombinations(schema: Schema, rules: Keywords, subject: unknown): Gen
 function ofFolder(schema: Schema, rules: Keywords, { names, value }: KeyPath): Verdict {
   const name = names[0]!;
   const types = declaredTypes(rules);
-  const isList = INDEX.test(name) && types?.includes('array') !== false;
+  const isList = schema.syntax.isListIndex(name) && types?.includes('array') !== false;
   const isMap = types?.includes('object') !== false;
   if (!isList && !isMap) return wrongType(types.map((type) => `${TYPE_WORDS[type]} in place of a folder`));
   const rest = new KeyPath(names.slice(1), value);
@@ -87,9 +84,11 @@ function ofIndex(rules: Keywords, index: number, inner: (member: Rules) => Verdi
 }
 
 function ofStored(schema: Schema, rules: Rules, stored: StoredValue): Verdict {
-  if (typeof rules === 'boolean' || SECRET.test(stored.bytes)) return evaluate(schema, rules, stored.bytes);
+  if (typeof rules === 'boolean' || schema.secrets.isSecret(stored.bytes)) return evaluate(schema, rules, stored.bytes);
   const types = new Set(wantedTypes(schema, rules));
-  const readings = Array.from(types.size > 0 ? types : (['string'] as const), (type) => readingOf(type, stored));
+  const readings = Array.from(types.size > 0 ? types : (['string'] as const), (type) =>
+    readingOf(schema, type, stored),
+  );
   // A schema that asks for no type also accepts binary values.
   if (types.size === 0 && 'expected' in readings[0]!) return evaluate(schema, rules, stored.bytes);
   return some(readings.map((one) => ('value' in one ? evaluate(schema, rules, one.value) : wrongType([one.expected]))));
@@ -107,10 +106,10 @@ function ofValue(schema: Schema, rules: Keywords, value: unknown): Verdict {
 }
 
 function* ofContent(schema: Schema, rules: Keywords, value: unknown): Generator<Verdict, void> {
-  if (rules.const !== undefined) yield ofChoice([rules.const], value);
-  if (rules.enum !== undefined) yield ofChoice(rules.enum, value);
+  if (rules.const !== undefined) yield ofChoice(schema, [rules.const], value);
+  if (rules.enum !== undefined) yield ofChoice(schema, rules.enum, value);
   if (typeof value === 'number') yield broken(numberRule(rules, value));
-  else if (typeof value === 'string') yield broken(stringRule(schema, rules, value), isSealed(value));
+  else if (typeof value === 'string') yield broken(stringRule(schema, rules, value), schema.secrets.hasSecret(value));
   else if (Array.isArray(value)) yield* ofList(schema, rules, value);
   else if (isObject(value)) yield* ofObject(schema, rules, value);
 }
@@ -119,11 +118,11 @@ function broken(rule: string | undefined, isUnsure = false): Verdict {
   return rule !== undefined ? misfit(rule) : isUnsure ? 'unknown' : 'fits';
 }
 
-function ofChoice(allowed: readonly unknown[], value: unknown): Verdict {
+function ofChoice(schema: Schema, allowed: readonly unknown[], value: unknown): Verdict {
   const text = canonical(value);
   const texts = allowed.map(canonical);
   if (texts.includes(text)) return 'fits';
-  if (isSealed(text)) return 'unknown';
+  if (schema.secrets.hasSecret(text)) return 'unknown';
   const listed = [...texts.slice(0, LISTED_MAX), ...(texts.length > LISTED_MAX ? ['...'] : [])].join(', ');
   return misfit(`expected ${texts.length === 1 ? '' : 'one of '}${listed}`);
 }

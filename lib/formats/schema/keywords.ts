@@ -1,5 +1,5 @@
 /** The keywords of JSON Schema that Roster checks, from draft 4 to 2020-12, and the form of each. */
-import { isObject } from '../../../model/json.ts';
+import { isObject } from '../json.ts';
 
 export const TYPES = ['null', 'boolean', 'integer', 'number', 'array', 'object', 'string'] as const;
 export type Type = (typeof TYPES)[number];

@@ -1,6 +1,5 @@
 /** Reads the bytes of a value as the types that its schema asks for. */
 import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
-import { ENCRYPTED } from '../../../model/config/sealed-text.ts';
 import { FormatError } from '../format-error.ts';
 import { formatOf } from '../format-of.ts';
 import { parseJson } from '../json.ts';
@@ -51,11 +50,9 @@ const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 /** The words of zod's `stringbool`. */
 const TRUE = /^(?:true|1|yes|on|y|enabled)$/i;
 const FALSE = /^(?:false|0|no|off|n|disabled)$/i;
-/** A string of JSON, or a secret outside of one. */
-const STRING_OR_SECRET = new RegExp(`"(?:[^"\\\\]|\\\\.)*"|${ENCRYPTED.source}`, 'g');
 
 /** The value that `text` stands for; undefined if it is not of `type`. Throws {@link FormatError} for documents. */
-function readAs(type: Type, text: string, name: string): unknown {
+function readAs(schema: Schema, type: Type, text: string, name: string): unknown {
   switch (type) {
     case 'string':
       return text;
@@ -68,7 +65,7 @@ function readAs(type: Type, text: string, name: string): unknown {
     case 'number':
       return DECIMAL.test(text) ? finite(text) : undefined;
     default: {
-      const data = readDocument(text, name);
+      const data = readDocument(schema, text, name);
       return typeOf(data) === type ? data : undefined;
     }
   }
@@ -76,23 +73,22 @@ function readAs(type: Type, text: string, name: string): unknown {
 
 const finite = (text: string): number | undefined => (Number.isFinite(Number(text)) ? Number(text) : undefined);
 
-function readDocument(text: string, name: string): unknown {
+function readDocument(schema: Schema, text: string, name: string): unknown {
   if (formatOf(name) === 'yaml') return [...parseYaml(text, { merge: true })][0]?.data;
-  const quoted = text.replace(STRING_OR_SECRET, (found) => (found.startsWith('"') ? found : `"${found}"`));
-  return parseJson(quoted.replace(/^\ufeff/, ''));
+  return parseJson(schema.secrets.quote(text).replace(/^\ufeff/, ''));
 }
 
 /** The value as one of its types, or in words what it would have to be. */
 export type Reading = { readonly value: unknown } | { readonly expected: string };
 
-export function readingOf(type: Type, { name, bytes }: StoredValue): Reading {
+export function readingOf(schema: Schema, type: Type, { name, bytes }: StoredValue): Reading {
   const text = utf8ToText(fromByteString(bytes));
   if (text === undefined) return { expected: 'a text in UTF-8' };
   const words = TYPE_WORDS[type];
   try {
-    const value = readAs(type, text, name);
+    const value = readAs(schema, type, text, name);
     if (value !== undefined) return { value };
-    const isPadded = type !== 'array' && type !== 'object' && readAs(type, text.trim(), name) !== undefined;
+    const isPadded = type !== 'array' && type !== 'object' && readAs(schema, type, text.trim(), name) !== undefined;
     return { expected: isPadded ? `${words} without spaces or a line end` : words };
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;

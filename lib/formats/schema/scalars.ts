@@ -1,7 +1,6 @@
 /** The rules for numbers and strings. Each function returns what the schema expects, or undefined if the value fits. */
 import { isIPv4, isIPv6 } from 'node:net';
 import { regexes } from 'zod/v4/core';
-import { ENCRYPTED, isSealed } from '../../../model/config/sealed-text.ts';
 import type { Keywords } from './keywords.ts';
 import type { Schema } from './schema.ts';
 
@@ -24,8 +23,8 @@ const isWhole = (ratio: number): boolean => Math.abs(ratio - Math.round(ratio)) 
 const STAND_INS = ['a', '1', 'a'.repeat(32), 'Aa1-'.repeat(8)];
 
 export function stringRule(schema: Schema, rules: Keywords, text: string): string | undefined {
-  if (!isSealed(text)) return lengthRule(rules, text) ?? formRule(schema, rules, text);
-  const broken = STAND_INS.map((standIn) => formRule(schema, rules, text.replace(ENCRYPTED, standIn)));
+  if (!schema.secrets.hasSecret(text)) return lengthRule(rules, text) ?? formRule(schema, rules, text);
+  const broken = STAND_INS.map((standIn) => formRule(schema, rules, schema.secrets.replace(text, standIn)));
   return broken.includes(undefined) ? undefined : broken[0];
 }
 

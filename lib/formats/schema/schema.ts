@@ -1,9 +1,9 @@
 /** Reads a JSON Schema, and refuses one that would silently check less than its author expects. */
 import { unescape as percentDecoded } from 'node:querystring';
 import { similarNames } from '../../../core/util/similar-names.ts';
-import { isObject } from '../../../model/json.ts';
 import { FormatError } from '../format-error.ts';
-import { parseJson } from '../json.ts';
+import { isObject, parseJson } from '../json.ts';
+import { type KeySyntax, Secrets } from './key-syntax.ts';
 import { ANNOTATIONS, FORMS, formOf, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
 
 /** Limit on the schemas that apply to one value through each other, by `$ref`, `allOf` and the like. */
@@ -16,24 +16,28 @@ export class SchemaError extends Error {
 
 export class Schema {
   readonly root: Keywords;
+  readonly syntax: KeySyntax;
+  readonly secrets: Secrets;
   readonly #patterns = new Map<string, RegExp>();
   readonly #targets = new Map<string, Rules>();
   /** Every schema within this one, with its JSON Pointer. */
   readonly #places = new Map<Keywords, string>();
 
   /** Throws {@link SchemaError}. */
-  static parse(text: string): Schema {
+  static parse(text: string, syntax: KeySyntax): Schema {
     try {
-      return new Schema(parseJson(text.replace(/^\ufeff/, '')));
+      return new Schema(parseJson(text.replace(/^\ufeff/, '')), syntax);
     } catch (error) {
       throw error instanceof FormatError ? new SchemaError(`not JSON: ${error.message}`) : error;
     }
   }
 
   /** Throws {@link SchemaError}. */
-  constructor(data: unknown) {
+  constructor(data: unknown, syntax: KeySyntax) {
     if (!isObject(data)) throw new SchemaError('a schema is an object, such as {"properties": {...}}');
     this.root = data;
+    this.syntax = syntax;
+    this.secrets = new Secrets(syntax);
     this.#read(data, '#');
     // The loop also reaches the schemas that it adds. Recursion could overflow the stack on a long chain.
     for (const [{ $ref }, place] of this.#places) if ($ref !== undefined) this.#link($ref, place);

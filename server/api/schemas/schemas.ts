@@ -8,11 +8,12 @@ import type { ProposedRequest } from '../../../core/machine.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
 import { refusalText, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
 import {
-  nearestPrefix,
+  findSchemaPrefix,
+  groupBySchema,
   SCHEMA_BYTES_MAX,
   SCHEMAS_MAX,
   SCHEMAS_PREFIX,
-  unfitPrefix,
+  validateSchemaPrefix,
 } from '../../../model/schemas/schema.ts';
 import { Checker } from './checker.ts';
 import { StoredSchemas } from './stored-schemas.ts';
@@ -44,7 +45,7 @@ export class Schemas {
 
   readonly #needsCheck = ({ key }: WrittenPair): boolean => {
     const { texts } = this.#stored;
-    return key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && nearestPrefix(key, texts) !== undefined);
+    return key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && findSchemaPrefix(key, texts) !== undefined);
   };
 
   /** Calls `done` once, with the first refusal. */
@@ -57,12 +58,7 @@ export class Schemas {
       return;
     }
     const steps = schemas.map((pair) => (next: Done) => this.#checkSchema(pair, next));
-    const groups = new Map<ByteString, WrittenPair[]>();
-    for (const pair of pairs) {
-      const prefix = nearestPrefix(pair.key, texts);
-      if (prefix !== undefined) groups.set(prefix, [...(groups.get(prefix) ?? []), pair]);
-    }
-    for (const [prefix, group] of groups) {
+    for (const [prefix, group] of groupBySchema(pairs, texts)) {
       const schema = texts.get(prefix)!;
       steps.push((next) => this.#checkValues(prefix, schema, group, next));
     }
@@ -84,7 +80,7 @@ export class Schemas {
     const added = new Set<ByteString>();
     for (const { key, value } of schemas) {
       const prefix = key.slice(SCHEMAS_PREFIX.length);
-      const unfit = unfitPrefix(prefix);
+      const unfit = validateSchemaPrefix(prefix);
       if (unfit !== undefined) return refused(key, unfit);
       if (value.length > SCHEMA_BYTES_MAX) return refused(key, `a schema has at most ${SCHEMA_BYTES_MAX / 1024} KiB`);
       if (texts.has(prefix)) continue;

@@ -4,7 +4,7 @@ import type { MvccStore } from '../../../core/mvcc/store.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type ByteString, prefixEnd, toByteString } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { SCHEMAS_PREFIX, unfitPrefix } from '../../../model/schemas/schema.ts';
+import { readSchemaKey, SCHEMAS_PREFIX } from '../../../model/schemas/schema.ts';
 
 export class StoredSchemas {
   readonly #machine: StateMachine;
@@ -37,8 +37,7 @@ export class StoredSchemas {
   }
 
   #add({ key, value }: KeyValue): void {
-    const prefix = key.slice(SCHEMAS_PREFIX.length);
-    // An older member or etcd accepts any key.
-    if (unfitPrefix(prefix) === undefined) this.#texts.set(prefix, toByteString(value));
+    const prefix = readSchemaKey(key);
+    if (prefix !== undefined) this.#texts.set(prefix, toByteString(value));
   }
 }

@@ -3,6 +3,7 @@ import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/
 import { brokenRule } from '../../../lib/formats/schema/check.ts';
 import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
+import { KEY_SYNTAX } from '../../../model/schemas/schema.ts';
 
 /** Limit on the parsed schemas that a thread keeps. */
 const KEPT_MAX = 200;
@@ -43,7 +44,7 @@ function parsed(bytes: ByteString): Schema | SchemaError {
   const text = utf8ToText(fromByteString(bytes));
   if (text === undefined) return new SchemaError('a schema is JSON in UTF-8');
   try {
-    return Schema.parse(text);
+    return Schema.parse(text, KEY_SYNTAX);
   } catch (error) {
     if (error instanceof SchemaError) return error;
     throw error;

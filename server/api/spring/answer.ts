@@ -4,7 +4,7 @@ import { HttpError } from '../kv/errors.ts';
 import type { Address, DocumentFormat } from './address.ts';
 import { type Pieces, writeJson, writeProperties, writePropertySources, writeYaml } from './documents.ts';
 import { resolvePlaceholders } from './placeholders.ts';
-import { buildTree, mergeSources, type Properties, readProperties } from './properties.ts';
+import { buildTree, mergeSources, type Properties, readProperties, type Tree } from './properties.ts';
 import { type Source, type Sources, tooLarge } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
@@ -38,11 +38,25 @@ export function* renderAnswer(address: Address, read: Sources, options: AnswerOp
 }
 
 function* prepareDocument(format: DocumentFormat, sources: readonly Source[], options: AnswerOptions): Work<Pieces> {
+  if (format === 'json') return endLine(writeJson(yield* mergeLikeClient(sources, options)));
   const merged = yield* mergeSources(sources);
   const properties = options.resolvesPlaceholders ? yield* resolvePlaceholders(merged) : merged;
-  if (format === 'properties') return writeProperties(properties);
-  const tree = yield* buildTree(properties);
-  return format === 'yaml' ? writeYaml(tree) : endLine(writeJson(tree));
+  return format === 'yaml' ? writeYaml(yield* buildTree(properties)) : writeProperties(properties);
+}
+
+/** Applications in any language read JSON, so it has the merge rule of `client.config` instead of Spring's. */
+function* mergeLikeClient(sources: readonly Source[], options: AnswerOptions): Work<Tree> {
+  const names: string[] = [];
+  const latest = new Map<string, string>();
+  for (const source of sources.toReversed()) {
+    for (const [name, value] of yield* readProperties(source)) {
+      names.push(name);
+      latest.set(name, value);
+      yield;
+    }
+  }
+  const values = options.resolvesPlaceholders ? yield* resolvePlaceholders(latest) : latest;
+  return yield* buildTree(values, names);
 }
 
 function* endLine(pieces: Pieces): Pieces {

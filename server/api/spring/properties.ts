@@ -1,12 +1,13 @@
 /** Names and values as Spring writes them: `db/host` is `db.host`, and `list/0` is `list[0]`. */
 import { utf8ToText } from '../../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import { type Directory, isListIndex, readList, setValue, splitKey } from '../../../model/config/tree.ts';
 import { badRequest } from '../kv/errors.ts';
 import { type Source, tooLarge } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 export type Properties = ReadonlyMap<string, string>;
-export type Tree = Map<string, string | Tree>;
+export type Tree = Directory<string>;
 export type Child = readonly [name: string, node: string | Tree];
 
 /** Limit on the maps and lists of a document: a key of 200 bytes can create 100 of them. */
@@ -26,17 +27,20 @@ export function* readProperties({ values }: Source): Work<Properties> {
 
 function nameOf(key: string): string {
   let name = '';
-  for (const part of key.split('/')) {
-    if (part === '') continue;
+  for (const part of splitKey(key)) {
     if (name !== '' && isIndex(part)) name += `[${part}]`;
     else name += name === '' ? part : `.${part}`;
   }
   return name;
 }
 
-const isIndex = (text: string): boolean => /^(?:0|[1-9][0-9]{0,8})$/.test(text);
+/** Spring parses an index as a 32-bit integer. */
+const isIndex = (name: string): boolean => name.length <= 9 && isListIndex(name);
 
-/** The first source with a name decides. A list is taken as a whole, so that a shorter one replaces a longer one. */
+/**
+ * Spring's merge rule: the first source with a name decides, a list replaces a list as a whole, and a value never hides
+ * the names under it. The result is sorted.
+ */
 export function* mergeSources(sources: readonly Source[]): Work<Properties> {
   const result = new Map<string, string>();
   const lists = new Map<string, Source>();
@@ -60,40 +64,30 @@ export function* mergeSources(sources: readonly Source[]): Work<Properties> {
   return sorted;
 }
 
-/** If a name has both a value and children, the children win. */
-export function* buildTree(properties: Properties): Work<Tree> {
+/** Writes the properties in `order`, in which a name may recur. The last write wins, as in model/config/layers.ts. */
+export function* buildTree(properties: Properties, order: Iterable<string> = properties.keys()): Work<Tree> {
   const root: Tree = new Map();
   let containers = 0;
-  for (const [name, value] of properties) {
+  for (const name of order) {
     // The first and the last part can be empty.
     const names = name.split(/[.[\]]+/, DEPTH_MAX + 2).filter((part) => part !== '');
     if (names.length > DEPTH_MAX) {
       const hint = 'Shorten the key, or request the .properties format.';
       throw badRequest('TooDeep', `the property ${name.slice(0, 60)}... has ${TOO_DEEP}`, hint);
     }
-    const last = names.pop() ?? name;
-    let parent = root;
-    for (const part of names) {
-      let next = parent.get(part);
-      if (!(next instanceof Map)) {
-        if (++containers > CONTAINERS_MAX) throw tooLarge(`the document exceeds ${CONTAINERS_MAX} maps and lists`);
-        next = new Map();
-        parent.set(part, next);
-      }
-      parent = next;
-    }
-    if (!(parent.get(last) instanceof Map)) parent.set(last, value);
+    containers += setValue(root, names.length > 0 ? names : [name], properties.get(name)!);
+    if (containers > CONTAINERS_MAX) throw tooLarge(`the document exceeds ${CONTAINERS_MAX} maps and lists`);
     yield;
   }
   return root;
 }
 
-/** Numeric names come first, in numeric order. A node whose names are 0, 1, 2 and so on is a list. */
+/** Numeric names come first, in numeric order, and the others follow in alphabetical order. */
 export function childrenOf(tree: Tree): { isList: boolean; children: Child[] } {
   const numbered: Child[] = [];
   const named: Child[] = [];
   for (const child of tree) (isIndex(child[0]) ? numbered : named).push(child);
   numbered.sort(([a], [b]) => Number(a) - Number(b));
-  const isList = named.length === 0 && numbered.at(-1)?.[0] === `${tree.size - 1}`;
-  return { isList, children: numbered.concat(named) };
+  named.sort(([a], [b]) => (a < b ? -1 : 1));
+  return { isList: readList(tree) !== undefined, children: numbered.concat(named) };
 }

@@ -16,9 +16,10 @@ import { DEPTH_MAX } from '../../../lib/formats/depth.ts';
 import { parseValues } from '../../../lib/formats/value-file.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { SETTLE_MS, settled } from '../../../lib/host/settled.ts';
+import { flattenTree } from '../../../model/config/tree.ts';
 
 const values = (text: string | Buffer, name = 'values.yaml') =>
-  Object.fromEntries(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text));
+  Object.fromEntries(flattenTree(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text)));
 
 describe('a file of values', () => {
   it('has the same keys and values as in confd for YAML', () => {

@@ -1,0 +1,89 @@
+/**
+ * Finds out which directories of numbered keys a schema expects as lists. A Standard Schema cannot be inspected, only run,
+ * so the first run gets objects only, and whatever passes then is final. Where the schema rejects a directory, the next runs
+ * try lists there. A union reports its own path instead of the member's, so they also try the directories under it.
+ */
+import { type Directory, findNode, isDirectory, isListIndex, readList, toPlain } from '../../model/config/tree.ts';
+import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
+
+type Tree = Directory<string>;
+/** The directories to pass as lists. */
+type Guess = readonly Tree[];
+
+interface Search {
+  current: Guess;
+  readonly remaining: Guess[];
+}
+
+/** With more groups of candidates under one rejected directory, only the likely combinations are tried. */
+const EXHAUSTIVE_GROUPS_MAX = 6;
+
+export async function validateTree<T>(schema: StandardSchema<T>, tree: Tree): Promise<SchemaResult<T>> {
+  const searches = new Map<Tree, Search>();
+  // Ends because each directory gets at most one search, and each run consumes a guess.
+  for (;;) {
+    const lists = new Set([...searches.values()].flatMap(({ current }) => current));
+    const result = await schema['~standard'].validate(toPlain(tree, lists));
+    if (result.issues === undefined) return result;
+    const rejected = new Set<Tree>();
+    for (const issue of result.issues) {
+      const directory = findNode(tree, readIssuePath(issue));
+      if (!isDirectory(directory) || rejected.has(directory)) continue;
+      rejected.add(directory);
+      const remaining = searches.has(directory) ? [] : planGuesses(directory, issue, lists);
+      if (remaining.length > 0) searches.set(directory, { current: [], remaining });
+    }
+    if (!advance(searches, rejected)) return { issues: Array.from(result.issues, (issue) => explainGap(issue, tree)) };
+  }
+}
+
+/** Replaces each guess that the schema has rejected. Returns false if nothing is left to try. */
+function advance(searches: ReadonlyMap<Tree, Search>, rejected: ReadonlySet<Tree>): boolean {
+  let hasAdvanced = false;
+  for (const [directory, search] of searches) {
+    const isWrong = rejected.has(directory) || search.current.some((list) => rejected.has(list));
+    const next = isWrong ? search.remaining.shift() : undefined;
+    if (next === undefined) continue;
+    search.current = next;
+    hasAdvanced = true;
+  }
+  return hasAdvanced;
+}
+
+/** Each guess precedes its supersets, so no directory becomes a list without need. */
+function planGuesses(directory: Tree, issue: SchemaIssue, lists: ReadonlySet<Tree>): Guess[] {
+  const groups = groupCandidates(directory, lists);
+  if (groups.length === 0) return [];
+  const guesses =
+    groups.length <= EXHAUSTIVE_GROUPS_MAX
+      ? Array.from({ length: 2 ** groups.length - 1 }, (_, i) => groups.filter((_, bit) => (i + 1) & (1 << bit)).flat())
+      : [...groups, ...groups.map((omitted) => groups.filter((group) => group !== omitted).flat()), groups.flat()];
+  // If all of them fail, the last run determines the error message, so it gets what the schema has asked for.
+  return [...guesses, asksForList(issue) ? [directory] : []];
+}
+
+/** The directories that could be lists, outermost first. `pools/0/hosts` and `pools/1/hosts` form one group. */
+function groupCandidates(root: Tree, lists: ReadonlySet<Tree>): Tree[][] {
+  const groups = new Map<string, Tree[]>();
+  const visit = (directory: Tree, pattern: string): void => {
+    if (!lists.has(directory) && readList(directory) !== undefined) {
+      const group = groups.get(pattern) ?? [];
+      group.push(directory);
+      groups.set(pattern, group);
+    }
+    for (const [name, child] of directory) {
+      if (isDirectory(child)) visit(child, `${pattern}/${isListIndex(name) ? '' : name}`);
+    }
+  };
+  visit(root, '');
+  return [...groups.values()];
+}
+
+/** Messages are not standardized, so this only improves errors and never decides whether a configuration is valid. */
+const asksForList = ({ message }: SchemaIssue): boolean => /\b(?:array|list|tuple)\b/i.test(message);
+
+function explainGap(issue: SchemaIssue, tree: Tree): SchemaIssue {
+  const node = findNode(tree, readIssuePath(issue));
+  if (!asksForList(issue) || !isDirectory(node) || node.size === 0 || readList(node) !== undefined) return issue;
+  return { path: issue.path, message: `${issue.message} (number the items of a list from 0, without gaps)` };
+}

@@ -1,0 +1,36 @@
+/** How keys map to the document that a schema describes. The caller defines it. */
+export interface KeySyntax {
+  splitKey(key: string): string[];
+  isListIndex(name: string): boolean;
+  /** Matches each encrypted part of a value, which cannot be checked. Has the flag `g`. */
+  readonly secret: RegExp;
+}
+
+export class Secrets {
+  readonly #part: RegExp;
+  readonly #whole: RegExp;
+  readonly #stringOrPart: RegExp;
+
+  constructor({ secret }: KeySyntax) {
+    this.#part = secret;
+    this.#whole = new RegExp(`^(?:${secret.source})\\s*$`);
+    this.#stringOrPart = new RegExp(`"(?:[^"\\\\]|\\\\.)*"|${secret.source}`, 'g');
+  }
+
+  isSecret(text: string): boolean {
+    return this.#whole.test(text);
+  }
+
+  hasSecret(text: string): boolean {
+    return text.search(this.#part) >= 0;
+  }
+
+  replace(text: string, standIn: string): string {
+    return text.replace(this.#part, standIn);
+  }
+
+  /** Turns each secret outside of a string into one, so that the JSON can be parsed. */
+  quote(json: string): string {
+    return json.replace(this.#stringOrPart, (found) => (found.startsWith('"') ? found : `"${found}"`));
+  }
+}

@@ -1,0 +1,86 @@
+/** Keys as a tree, and back: `db/host` is `host` in the directory `db`, and `hosts/0` is the first item of a list. */
+
+/** A map, because a name can be `__proto__`. `V` must not be a map itself. */
+export type Directory<V> = Map<string, TreeNode<V>>;
+export type TreeNode<V> = V | Directory<V>;
+
+/** A configuration without a schema: strings, and directories of them. */
+export interface ConfigTree {
+  readonly [name: string]: string | ConfigTree;
+}
+
+export const isDirectory = <V>(node: TreeNode<V> | undefined): node is Directory<V> => node instanceof Map;
+
+/** Empty names, as in `db//host`, do not count. */
+export const splitKey = (key: string): string[] => key.split('/').filter((name) => name !== '');
+
+export const isListIndex = (name: string): boolean => /^(?:0|[1-9]\d*)$/.test(name);
+
+/**
+ * The last write wins: the value replaces a directory at its path, and its parents replace values. Returns the number of
+ * directories created.
+ */
+export function setValue<V>(root: Directory<V>, path: readonly string[], value: V): number {
+  const last = path.at(-1);
+  if (last === undefined) return 0;
+  let created = 0;
+  let parent = root;
+  for (const name of path.slice(0, -1)) {
+    const child = parent.get(name);
+    const directory: Directory<V> = isDirectory(child) ? child : new Map();
+    if (directory !== child) created++;
+    parent.set(name, directory);
+    parent = directory;
+  }
+  parent.set(last, value);
+  return created;
+}
+
+export function findNode<V>(root: Directory<V>, path: readonly string[]): TreeNode<V> | undefined {
+  return path.reduce<TreeNode<V> | undefined>((node, name) => (isDirectory(node) ? node.get(name) : undefined), root);
+}
+
+/** Returns the items in order if the names are 0, 1, 2 and so on without a gap, and otherwise undefined. */
+export function readList<V>(directory: Directory<V>): TreeNode<V>[] | undefined {
+  const items: TreeNode<V>[] = [];
+  for (let item = directory.get('0'); item !== undefined; item = directory.get(`${items.length}`)) items.push(item);
+  return items.length > 0 && items.length === directory.size ? items : undefined;
+}
+
+/** All values in or under `node`, in no particular order. */
+export function listValues<V>(node: TreeNode<V> | undefined): V[] {
+  const values: V[] = [];
+  // A key can be too deep for recursion.
+  for (const pending = [node]; pending.length > 0; ) {
+    const next = pending.pop();
+    if (isDirectory(next)) for (const child of next.values()) pending.push(child);
+    else if (next !== undefined) values.push(next);
+  }
+  return values;
+}
+
+/** Plain objects, and arrays for the directories in `lists`. */
+export function toPlain(node: TreeNode<string>, lists?: ReadonlySet<Directory<string>>): unknown {
+  if (!isDirectory(node)) return node;
+  const items = lists?.has(node) ? readList(node) : undefined;
+  if (items !== undefined) return items.map((item) => toPlain(item, lists));
+  return Object.fromEntries([...node].map(([name, child]) => [name, toPlain(child, lists)]));
+}
+
+/** The keys of a document, each with a leading slash. As in confd, a name may be a path that includes `.` and `..`. */
+export function flattenTree<V>(root: Directory<V>): Map<string, V> {
+  const keys = new Map<string, V>();
+  const visit = (directory: Directory<V>, parent: readonly string[]): void => {
+    for (const [name, child] of directory) {
+      const path = [...parent];
+      for (const step of splitKey(name)) {
+        if (step === '..') path.pop();
+        else if (step !== '.') path.push(step);
+      }
+      if (isDirectory(child)) visit(child, path);
+      else keys.set(`/${path.join('/')}`, child);
+    }
+  };
+  visit(root, []);
+  return keys;
+}
