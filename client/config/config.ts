@@ -16,7 +16,7 @@ import { type KeyRange, prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
-import { type RangeList, readConfirmed, waitForChange } from '../mirror/mirror.ts';
+import { type RangeList, readConfirmed, toLists, waitForChange } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
 import type { ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
@@ -182,7 +182,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & KeyRange)[] }> {
     const ranges = this.#prefixes.map((prefix) => ({ ...defaults(RangeRequest), ...prefixRange(prefix) }));
     const success = [...ranges, ...(this.#releases?.ranges() ?? [])].map((request_range) => ({ request_range }));
-    const { header, responses } = await this.#client.txn({ success }, { signal }).catch((error: unknown) => {
+    const response = await this.#client.txn({ success }, { signal }).catch((error: unknown) => {
       if (this.#releases === undefined || !isRefused(error)) throw error;
       // A program that may only read its keys has them as before.
       process.emitWarning(`the releases of this configuration cannot be read: ${error.message}`, 'RosterWarning');
@@ -190,6 +190,7 @@ export class Config<T = ConfigTree> extends Live<T> {
       this.#releases = undefined;
       return this.#client.txn({ success: success.slice(0, ranges.length) }, { signal });
     });
+    const { responses } = response;
     this.#releases?.read(responses.slice(ranges.length));
     const layers = this.#prefixes.map((prefix, index) => {
       const { kvs } = responses[index]!.response_range!;
@@ -199,12 +200,11 @@ export class Config<T = ConfigTree> extends Live<T> {
         .map(([key, value]) => [key.slice(prefix.length), textOf(value)] as const);
       return { prefix, values: Object.fromEntries(pairs) };
     });
-    const { revision } = header!;
-    const lists = responses.map(({ response_range }, index) => {
-      const { key, range_end } = success[index]!.request_range;
-      return { key, range_end, revision, kvs: response_range!.kvs };
-    });
-    return { snapshot: { revision, layers }, lists };
+    const lists = toLists(
+      success.map(({ request_range }) => request_range),
+      response,
+    );
+    return { snapshot: { revision: response.header!.revision, layers }, lists };
   }
 }
 

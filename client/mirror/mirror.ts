@@ -4,8 +4,8 @@
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
-import type { KeyValue } from '../../core/wire/messages.ts';
-import { Backoff, sleep, within } from '../../lib/host/wait.ts';
+import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
+import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
 import type { EtcdClient, WatchItem } from '../api.ts';
 import type { KeyRange } from '../key.ts';
 import { readAll } from '../pages.ts';
@@ -127,6 +127,15 @@ export async function* tail(
   }
 }
 
+/** Pairs the ranges of a read-only transaction with their results. */
+export function toLists(ranges: readonly KeyRange[], { header, responses }: TxnResponse): (RangeList & KeyRange)[] {
+  const revision = header?.revision ?? 0;
+  return responses.flatMap(({ response_range: response }, index) => {
+    const range = ranges[index];
+    return range && response ? [{ key: range.key, range_end: range.range_end, revision, kvs: response.kvs }] : [];
+  });
+}
+
 /**
  * For readers that need several ranges at one revision and read them in a transaction: resolves when any of them may
  * have changed since its list, or when `signal` fires.
@@ -141,7 +150,7 @@ export async function waitForChange(
       const items = tail(client, new Checkpoint(client, list, list), { ...options, signal });
       for await (const { kind } of items) if (kind !== 'progress') return;
     };
-    return Promise.race(lists.map(watch));
+    return Promise.race([aborted(signal), ...lists.map(watch)]);
   });
 }
 

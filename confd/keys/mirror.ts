@@ -72,7 +72,7 @@ export class Mirror implements KeySource {
   readonly #stored = new StoredKeys(this.tree);
   readonly #client: MirrorClient;
   readonly #log: Logger;
-  readonly #tracker: FreshnessTracker;
+  readonly tracker: FreshnessTracker;
   readonly #retained: RetainedKeys;
   readonly watching: boolean;
   readonly #manyKeys: number;
@@ -92,7 +92,7 @@ export class Mirror implements KeySource {
     this.#manyKeys = options.manyKeys ?? MANY_KEYS;
     this.#client = client;
     this.#log = log;
-    this.#tracker = trackFreshness('renderer', log);
+    this.tracker = trackFreshness('renderer', log);
     const keys = {
       scopes: () => this.#scopes,
       under: (scope: string) => this.#stored.under(scope),
@@ -103,7 +103,7 @@ export class Mirror implements KeySource {
   }
 
   get freshness(): Freshness | undefined {
-    return this.#ranges.length === 0 ? undefined : this.#tracker.freshness;
+    return this.#ranges.length === 0 ? undefined : this.tracker.freshness;
   }
 
   get retainedKeys(): number {
@@ -131,7 +131,7 @@ export class Mirror implements KeySource {
     const gone = [...before.values()];
     for (const range of gone) {
       range.stop.abort();
-      this.#tracker.forget(range);
+      this.tracker.forget(range);
     }
     const dropped: Change[] = [];
     for (const scope of gone.flatMap((range) => range.scopes)) {
@@ -150,9 +150,9 @@ export class Mirror implements KeySource {
   async refresh(signal: AbortSignal): Promise<void> {
     try {
       await this.#list(this.#ranges, signal);
-      this.#tracker.confirm(this);
+      this.tracker.confirm(this);
     } catch (error) {
-      if (!signal.aborted) this.#tracker.fail(this, error);
+      if (!signal.aborted) this.tracker.fail(this, error);
       throw error;
     }
   }
@@ -213,7 +213,7 @@ export class Mirror implements KeySource {
     this.#stopped.abort();
     for (const range of this.#ranges) range.stop.abort();
     await Promise.all(this.#work);
-    this.#tracker.close();
+    this.tracker.close();
     this.#retained.close();
   }
 
@@ -246,17 +246,17 @@ export class Mirror implements KeySource {
   async #load(ranges: readonly MirrorRange[]): Promise<void> {
     const { signal } = this.#stopped;
     const requested = (): MirrorRange[] => ranges.filter((range) => !range.stop.signal.aborted);
-    await readConfirmed({ signal, tracker: this.#tracker, source: ranges }, () => this.#list(requested(), signal));
+    await readConfirmed({ signal, tracker: this.tracker, source: ranges }, () => this.#list(requested(), signal));
     for (const range of requested()) {
-      this.#tracker.confirm(range);
+      this.tracker.confirm(range);
       this.#spawn(this.#watch(range));
     }
-    this.#tracker.forget(ranges);
+    this.tracker.forget(ranges);
   }
 
   async #watch(range: MirrorRange): Promise<void> {
     const { signal } = range.stop;
-    const options = { signal, tracker: this.#tracker, source: range, from: range.checkpoint };
+    const options = { signal, tracker: this.tracker, source: range, from: range.checkpoint };
     for await (const update of mirror(this.#client, toKeyRange(range), options)) {
       if (signal.aborted) return;
       if (update.kind === 'events') this.#applyEvents(range, update.events, update.revision);
@@ -365,7 +365,7 @@ export class Mirror implements KeySource {
     }
     const missing = range.scopes.flatMap((scope) => this.#stored.under(scope)).filter((key) => !seen.has(key));
     if (isReset) {
-      this.#tracker.noteReset();
+      this.tracker.noteReset();
       this.#retained.retainAfterReset(missing);
     } else if (cause === 'gap') this.#retained.retainAfterGap(missing);
     for (const key of missing) {

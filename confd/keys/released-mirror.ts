@@ -1,4 +1,4 @@
-/** The copy of the store's keys for a renderer that takes part in the trials of releases. */
+/** The key mirror of a renderer that can be a canary. */
 import type { EtcdClient } from '../../client/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { aborted, within } from '../../lib/host/wait.ts';
@@ -7,7 +7,7 @@ import type { KeyTree } from './key-tree.ts';
 import { Mirror } from './mirror.ts';
 import { CanaryOverlay } from './releases.ts';
 
-/** `name`: of this host, by which trials choose it. */
+/** `name` is the node name by which canaries select this renderer. */
 export const openReleasedKeys =
   (client: EtcdClient, name: string): OpenKeys =>
   (log, options) =>
@@ -31,7 +31,7 @@ class ReleasedMirror extends Mirror implements KeySource {
     return this.releases.isKnown ? super.revisionOf(scopes) : undefined;
   }
 
-  /** Templates that begin with a trial are not rendered with the keys first. */
+  /** A renderer that starts as a canary must not render the stable keys first. */
   override async snapshot<T>(
     scopes: readonly string[],
     signal: AbortSignal,

@@ -4,10 +4,12 @@
  */
 
 import type { EtcdClient } from '../../client/api.ts';
-import { keyBytes, prefixRange } from '../../client/key.ts';
+import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
+import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
+import { RETRY_MIN_MS, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
 import { ClientStore } from '../../client/model-store.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import type { RosterError } from '../../core/errors.ts';
 import {
   type ByteString,
   byteStringToUtf8,
@@ -17,8 +19,8 @@ import {
 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type KeyValue, RangeRequest } from '../../core/wire/messages.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { Backoff } from '../../lib/host/wait.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
 import { type Assignment, assignRelease, loadRelease } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
@@ -28,8 +30,8 @@ import { parseState } from '../../model/releases/state.ts';
 import { inScope } from './scope.ts';
 import type { Values } from './stored-keys.ts';
 
-const RETRY_MIN_MS = 100;
-const RETRY_MAX_MS = 60_000;
+/** A renderer without permission to read releases asks again with backoff, up to this delay. */
+const DENIED_RETRY_MAX_MS = 60_000;
 /** Limit on the watches. With more, one for the records of all configurations is cheaper. */
 const RANGES_MAX = 20;
 
@@ -47,6 +49,7 @@ interface State extends RendererAssignment {
 
 /** The keys that templates see. mirror.ts implements it. */
 export interface ReplaceableKeys {
+  readonly tracker: FreshnessTracker;
   reach(revision: number, signal: AbortSignal): Promise<void>;
   replace(prefix: string, values: Values | undefined): void;
 }
@@ -70,8 +73,9 @@ export class CanaryOverlay {
   /** Ends the present watch, because the scopes have changed. */
   #round = new AbortController();
   #isKnown = false;
-  #tellKnown = () => {};
-  #toldRefused = false;
+  #markKnown = () => {};
+  #wasDenied = false;
+  readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MAX_MS);
   /** Resolves once the assignments are known, or the store has denied access to them. */
   readonly known: Promise<void>;
 
@@ -81,7 +85,7 @@ export class CanaryOverlay {
     this.#instance = { name, labels: {} };
     this.#log = log;
     this.known = new Promise((resolve) => {
-      this.#tellKnown = () => {
+      this.#markKnown = () => {
         this.#isKnown = true;
         resolve();
       };
@@ -119,7 +123,7 @@ export class CanaryOverlay {
 
   async close(): Promise<void> {
     this.#stopped.abort();
-    this.#tellKnown();
+    this.#markKnown();
     await this.#running;
   }
 
@@ -127,51 +131,31 @@ export class CanaryOverlay {
     for (const listener of this.#listeners) listener();
   }
 
-  async #run(): Promise<void> {
-    const { signal } = this.#stopped;
-    const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
-    while (!signal.aborted) {
-      this.#round = new AbortController();
-      const round = AbortSignal.any([signal, this.#round.signal]);
-      try {
-        await this.#follow(round, () => backoff.reset());
-      } catch (error) {
-        if (!round.aborted) this.#failed(error);
-      }
-      if (!this.#round.signal.aborted) await sleep(backoff.next(), round);
-    }
-  }
-
   /** Any change of the records leads to another read of all, so that they are of one revision. */
-  async #follow(signal: AbortSignal, onAnswer: () => void): Promise<void> {
-    const ranges = recordRanges(this.#scopes);
-    while (!signal.aborted) {
+  async #run(): Promise<void> {
+    while (!this.#stopped.signal.aborted) {
+      this.#round = new AbortController();
+      const signal = AbortSignal.any([this.#stopped.signal, this.#round.signal]);
+      const onDenied = (error: RosterError): number => this.#handleDenial(error);
+      const options = { signal, tracker: this.#keys.tracker, source: this, onDenied };
+      const ranges = recordRanges(this.#scopes);
       const success = ranges.map((range) => ({ request_range: { ...defaults(RangeRequest), ...range } }));
-      const { header, responses } = await this.#client.txn({ success }, { signal });
-      onAnswer();
-      const pairs = responses.flatMap(({ response_range }) => response_range!.kvs);
-      this.#records = new Map(pairs.map((pair) => [nameOf(pair.key), textOf(pair)]));
-      const { revision } = header!;
-      await this.#settle(revision, signal);
-      await within(signal, (until) => {
-        return Promise.race([aborted(until), ...ranges.map((range) => this.#untilChanged(range, revision + 1, until))]);
+      const lists = await readConfirmed(options, async () => {
+        const response = await this.#client.txn({ success }, { signal });
+        const read = toLists(ranges, response);
+        this.#records = new Map(read.flatMap(({ kvs }) => kvs).map((pair) => [nameOf(pair.key), textOf(pair)]));
+        await this.#settle(response.header?.revision ?? 0, signal);
+        return read;
       });
+      if (lists !== undefined) await waitForChange(this.#client, lists, options);
     }
   }
 
-  async #untilChanged({ key, range_end }: RecordRange, start_revision: number, signal: AbortSignal): Promise<void> {
-    const rangeEnd = fromByteString(range_end);
-    const watch = this.#client.watch(fromByteString(key), { rangeEnd, start_revision, signal });
-    for await (const { kind } of watch) if (kind !== 'progress') return;
-  }
-
-  #failed(error: unknown): void {
-    const isRefused = error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;
-    const level = isRefused && !this.#toldRefused ? 'info' : 'debug';
-    this.#log[level]({ error: messageOf(error) }, 'cannot read the releases; using the keys');
-    this.#toldRefused ||= isRefused;
-    // While the store does not answer, there are no keys either.
-    if (isRefused) this.#tellKnown();
+  #handleDenial({ message }: RosterError): number {
+    if (!this.#wasDenied) this.#log.info({ error: message }, 'cannot read the releases; using the keys');
+    this.#wasDenied = true;
+    this.#markKnown();
+    return this.#deniedBackoff.next();
   }
 
   /** Brings what templates see to the state of the records at `revision`. */
@@ -179,7 +163,7 @@ export class CanaryOverlay {
     const wanted = this.#assign();
     const changed = [...wanted.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
     for (const state of changed) if (state.canary !== undefined) await this.#begin(state, state.canary, signal);
-    this.#tellKnown();
+    this.#markKnown();
     const gone = [...this.#states.keys()].filter((prefix) => !wanted.has(prefix));
     const others = changed.filter(({ canary }) => canary === undefined);
     if (others.length + gone.length > 0) {
@@ -237,16 +221,11 @@ export class CanaryOverlay {
 
 const isOverlaid = ({ canary, canaryError }: State): boolean => canary !== undefined && canaryError === undefined;
 
-interface RecordRange {
-  readonly key: ByteString;
-  readonly range_end: ByteString;
-}
-
 /**
  * The records of all configurations that include a key in `scopes`. Watching those of all others, too, would cost the store
  * many times as much at each release.
  */
-function recordRanges(scopes: readonly string[]): RecordRange[] {
+function recordRanges(scopes: readonly string[]): KeyRange[] {
   const below = new Set(scopes.map((scope) => `${CONFIGURATIONS_PREFIX}${scope}/`));
   const around = new Set(
     scopes.flatMap((scope) => {

@@ -12,7 +12,7 @@ import { EMPTY_PLAN, findDrift, needsRelease } from '../../model/releases/plan.t
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { unsupported } from '../output/print.ts';
 import { shownKey } from '../state/change-text.ts';
 import { ChangeWriter } from '../state/change-writer.ts';
@@ -190,7 +190,7 @@ async function decisionOf(
   const owned = await ownership.read(context, revision);
   const concerned = new Set([...owned.keys(), ...wanted.map(({ key }) => key)]);
   const present = new Map<ByteString, KeyValue>();
-  for await (const { kvs } of pagesOf(context.client, range, revision, context.call)) {
+  for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
     for (const pair of kvs) if (concerned.has(pair.key)) present.set(pair.key, pair);
   }
   return decide({ wanted, present, owned, ownership, prune: prune === true, force: force === true });

@@ -8,7 +8,7 @@ import { tableLines } from '../../core/util/text-table.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { preview } from '../keys/du.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
 import { textPrefix } from '../v3/key-range.ts';
@@ -22,7 +22,7 @@ export async function diffRevisions(
   if (flags.from < 1 || (flags.to > 0 && flags.to < flags.from)) {
     throw new CommandError('--from is a revision, and --to a later one, or 0 for now', Exit.BAD_ARGUMENTS);
   }
-  const pages = (at: number) => pagesOf(context.client, textPrefix(args[0] ?? ''), at, context.call);
+  const pages = (at: number) => readPages(context.client, textPrefix(args[0] ?? ''), { ...context.call, revision: at });
   const before = new Map<ByteString, KeyValue>();
   for await (const { kvs } of pages(flags.from)) for (const pair of kvs) before.set(pair.key, pair);
   const rows: string[][] = [];

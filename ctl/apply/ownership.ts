@@ -10,7 +10,7 @@ import { defaults } from '../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest } from '../../core/wire/messages.ts';
 import { appliedStart, appliedText } from '../../model/releases/applied.ts';
 import type { Context } from '../context.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import type { Change } from '../state/changes.ts';
 
 export interface Owned {
@@ -36,7 +36,7 @@ export class Ownership {
   async read(context: Context, revision: number): Promise<Map<ByteString, Owned>> {
     const owned = new Map<ByteString, Owned>();
     const range = prefixRange(fromByteString(this.#start));
-    for await (const { kvs } of pagesOf(context.client, range, revision, context.call)) {
+    for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
       for (const pair of kvs) {
         owned.set(this.#prefix + pair.key.slice(this.#start.length), { ...recordOf(pair.value), pair });
       }

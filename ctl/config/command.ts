@@ -10,7 +10,7 @@ import { type ByteString, byteStringToUtf8, fromByteString } from '../../core/ut
 import { type Directory, findNode, listValues, setValue, splitKey } from '../../model/config/tree.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { fieldLine, quotedLine } from '../output/fields.ts';
 import { printListing } from '../output/print.ts';
 import { valueJson } from '../output/text.ts';
@@ -135,7 +135,10 @@ async function readOptions(
       add(layer, pairsOf(release.record, layer).toSorted(compareKeys));
       continue;
     }
-    for await (const page of pagesOf(context.client, prefixRange(fromByteString(layer)), revision, context.call)) {
+    for await (const page of readPages(context.client, prefixRange(fromByteString(layer)), {
+      ...context.call,
+      revision,
+    })) {
       ({ revision } = page);
       add(layer, page.kvs);
     }

@@ -11,7 +11,7 @@ import { humanBytes, keyJson } from '../output/text.ts';
 import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { integer } from '../v3/numbers.ts';
 import { folderOf } from './children.ts';
-import { pagesOf } from './pages.ts';
+import { readPages } from '../../client/pages.ts';
 
 const PREVIEW_CHARACTERS = 60;
 
@@ -46,7 +46,10 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
   const revision = await revisionFor(context, flags.at, flags.rev);
   const sums = new Map<ByteString, Sum>();
   const total: Sum = { name: 'total', keys: 0, keyBytes: 0, valueBytes: 0 };
-  for await (const { kvs } of pagesOf(context.client, prefixRange(fromByteString(prefix)), revision, context.call)) {
+  for await (const { kvs } of readPages(context.client, prefixRange(fromByteString(prefix)), {
+    ...context.call,
+    revision,
+  })) {
     for (const { key, value } of kvs) {
       const end = separator === '' ? -1 : key.indexOf(separator, prefix.length);
       const child = end === -1 ? key : key.slice(0, end + separator.length);

@@ -3,7 +3,7 @@ import { prefixRange } from '../../client/key.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Context } from '../context.ts';
 import { shownKey } from '../state/change-text.ts';
-import { pagesOf } from './pages.ts';
+import { readPages } from '../../client/pages.ts';
 
 /** `read` returns undefined for an invalid record, which is skipped with a warning. */
 export async function readRecords<T>(
@@ -12,7 +12,7 @@ export async function readRecords<T>(
   read: (key: string, text: string) => T | undefined,
 ): Promise<T[]> {
   const records: T[] = [];
-  for await (const { kvs } of pagesOf(context.client, prefixRange(prefix), 0, context.call)) {
+  for await (const { kvs } of readPages(context.client, prefixRange(prefix), context.call)) {
     for (const { key, value } of kvs) {
       const record = read(byteStringToUtf8(key), Buffer.from(value).toString());
       if (record === undefined) warnOfInvalidRecord(context, key);

@@ -11,7 +11,8 @@ import { textToByteString } from '../../lib/text/byte-text.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readCredentials, readTls } from '../credentials.ts';
-import { type KeyRange, pagesOf } from '../keys/pages.ts';
+import type { KeyRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { textPrefix } from '../v3/key-range.ts';
 import { patiently } from './patience.ts';
 
@@ -71,7 +72,7 @@ export interface PairsPage {
 
 /** All pairs at one revision (0 for the current one), without the progress record, and renamed to `prefix`. */
 export async function* pairsOf(side: Side, revision: number, prefix = side.prefix): AsyncGenerator<PairsPage, void> {
-  for await (const { kvs, left } of pagesOf(side.client, side.range, revision, side.call)) {
+  for await (const { kvs, left } of readPages(side.client, side.range, { ...side.call, revision })) {
     const pairs = kvs.filter(({ key }) => !key.startsWith(MIGRATION_PREFIX));
     const renamed =
       prefix === side.prefix ? pairs : pairs.map((pair) => ({ ...pair, key: renamedKey(side, prefix, pair.key) }));

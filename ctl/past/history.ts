@@ -9,7 +9,7 @@ import { printReleases } from '../releases/history.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { takesBytes } from '../input.ts';
-import type { KeyRange } from '../keys/pages.ts';
+import type { KeyRange } from '../../client/key.ts';
 import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
 import { compactRevisionOf } from '../state/past-pages.ts';

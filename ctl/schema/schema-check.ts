@@ -15,7 +15,7 @@ import {
 } from '../../model/schemas/schema.ts';
 import { CommandError, type Context } from '../context.ts';
 import { schemaHint } from '../hints.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { shownKey } from '../state/change-text.ts';
 import type { Change } from '../state/changes.ts';
 import { plural } from '../state/plan.ts';
@@ -28,8 +28,9 @@ export type Pair = Pick<KeyValue, 'key' | 'value'>;
 /** The prefixes that have a schema. */
 export async function schemaPrefixes({ client, call }: Context): Promise<Set<ByteString>> {
   const prefixes = new Set<ByteString>();
-  for await (const { kvs } of pagesOf(client, prefixRange(fromByteString(SCHEMAS_PREFIX)), 0, call, {
-    keys_only: true,
+  for await (const { kvs } of readPages(client, prefixRange(fromByteString(SCHEMAS_PREFIX)), {
+    ...call,
+    keysOnly: true,
   })) {
     for (const prefix of kvs.flatMap(({ key }) => readSchemaKey(key) ?? [])) prefixes.add(prefix);
   }

@@ -8,7 +8,7 @@ import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { unsupported } from '../output/print.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { shownKey } from '../state/change-text.ts';
@@ -127,7 +127,7 @@ async function checkValues(context: Context, prefix: ByteString, schema: Schema,
   const bar = new ProgressBar(context.io.stderr, 'checking');
   try {
     let read = 0;
-    for await (const page of pagesOf(context.client, prefixRange(fromByteString(prefix)), 0, context.call)) {
+    for await (const page of readPages(context.client, prefixRange(fromByteString(prefix)), context.call)) {
       const own = page.kvs.filter((kv) => kv.mod_revision >= since && findSchemaPrefix(kv.key, prefixes) === prefix);
       await result.misfits.check(prefix, schema, own);
       result.values += own.length;

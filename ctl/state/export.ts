@@ -8,7 +8,7 @@ import type { KeyValue } from '../../client/index.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context.ts';
 import { takesBytes } from '../input.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { textPrefix } from '../v3/key-range.ts';
@@ -56,7 +56,7 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   let leased = 0;
   let ended = 0;
   try {
-    for await (const { kvs, left } of pagesOf(context.client, textPrefix(prefix), revision, context.call)) {
+    for await (const { kvs, left } of readPages(context.client, textPrefix(prefix), { ...context.call, revision })) {
       // Written only after the first page has arrived, so that an early error leaves no partial file.
       if (written + ended === 0) await write(headText(textToByteString(prefix)));
       if (flags.leases === true) await ttls.learn(kvs);

@@ -13,7 +13,7 @@ import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { pagesOf } from '../keys/pages.ts';
+import { readPages } from '../../client/pages.ts';
 import { unsupported } from '../output/print.ts';
 import { integer } from '../v3/numbers.ts';
 import { changeOf, changesBetween, type Step } from './changes.ts';
@@ -97,7 +97,7 @@ async function importFrom(context: Context, file: CheckedFile, flags: ImportFlag
   );
 
   async function* present(): AsyncGenerator<KeyValue[]> {
-    for await (const { kvs } of pagesOf(client, range, revision, call)) yield kvs;
+    for await (const { kvs } of readPages(client, range, { ...call, revision })) yield kvs;
   }
 }
 

@@ -2,7 +2,8 @@
 import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { type KeyRange, type Page, pagesOf } from '../keys/pages.ts';
+import type { KeyRange } from '../../client/key.ts';
+import { type RangePage, readPages } from '../../client/pages.ts';
 
 /** `now` is the current revision. */
 export async function* explainedPages(
@@ -10,9 +11,9 @@ export async function* explainedPages(
   range: KeyRange,
   at: number,
   now: number,
-): AsyncGenerator<Page, void> {
+): AsyncGenerator<RangePage, void> {
   try {
-    yield* pagesOf(context.client, range, at, context.call);
+    yield* readPages(context.client, range, { ...context.call, revision: at });
   } catch (error) {
     throw await explained(context, range, error, at, now);
   }

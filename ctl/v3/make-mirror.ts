@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import { splitEndpoints } from '../../lib/flags/connection.ts';
 import type { Client, RequestOp } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { rosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
@@ -33,7 +34,6 @@ interface MirrorFlags {
 }
 
 const REPORT_MS = 30_000;
-const PAGE_PAIRS = 1_000;
 
 export function addMakeMirrorCommand(program: Command, context: Context): void {
   const command = takesBytes(program.command('make-mirror [args...]'), { options: ['prefix', 'destPrefix'] })
@@ -127,16 +127,12 @@ class Mirror {
   /** Copies all pages of one revision, and returns it. */
   async #copyAll(): Promise<number> {
     const { client, call } = this.#context;
-    const { key, range_end } = prefixRange(fromByteString(this.#from));
     let revision = 0;
-    for (let from = key; ; ) {
-      const page = await client.range({ key: from, range_end, limit: PAGE_PAIRS, revision }, call);
-      if (revision === 0) revision = page.header?.revision ?? 0;
+    for await (const page of readPages(client, prefixRange(fromByteString(this.#from)), call)) {
+      ({ revision } = page);
       await this.#apply(page.kvs.map((pair) => this.#put(pair.key, pair.value)));
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return revision;
-      from = `${last.key}\0`;
     }
+    return revision;
   }
 
   /** Writes operations in order. A revision with too many operations for one transaction is split. */
