@@ -310,6 +310,23 @@ describe('release records', () => {
     }
   });
 
+  const aborters = {
+    rosterctl: async () => expect(await ctl('config', 'publish', `${P}@1`)).toMatchObject({ code: 0 }),
+    'the console': async () => {
+      const { reader } = await load('releases/reader');
+      const { abortCanary } = await load('releases/publish');
+      await abortCanary(await reader.readConfiguration(P), 2, await reader.readRelease(P, 2));
+    },
+  };
+
+  describe.each(Object.entries(aborters))('%s', (_name, abort) => {
+    it.each([RELEASE_1, RELEASE_2])('aborts a canary although %s is damaged', async (key) => {
+      await putKeys({ ...canaryOn('web-1'), [key]: 'junk' });
+      await abort();
+      expect([await getText(CANARY), await getText(`${P}pool`)]).toEqual([undefined, '10']);
+    });
+  });
+
   const publishers = {
     rosterctl: async () => expect(await ctl('config', 'publish', P, '-m', 'repair')).toMatchObject({ code: 0 }),
     'the console': async () => {

@@ -131,8 +131,10 @@ function Configuration({
           <Said phrase={summarize(state, subscribers, findRelease(canary)?.time)} />
         </h1>
         {isDamaged ? (
-          <p class="bad">
-            {t('The release records are damaged, so this page may be inaccurate. A new release repairs them.')}
+          <p>
+            <span class="bad">
+              {t('The release records are damaged, so this page may be inaccurate. A new release repairs them.')}
+            </span>
           </p>
         ) : null}
         {drift.length === 0 ? null : (
