@@ -5,6 +5,9 @@ import { messageOf } from '../../lib/host/log.ts';
 /** A shorter failure is not reported, because it may be a leader election or a restart. */
 export const STALE_AFTER_MS = 3_000;
 
+/** Three missed heartbeats. This catches a reader that has stopped without an error. */
+export const CONFIRMATION_TTL_MS = 12_000;
+
 export type StaleCause = 'starting' | 'unreachable' | 'no-leader' | 'rejected' | 'lagging' | 'failed';
 
 export type Freshness =
@@ -18,13 +21,19 @@ export type Freshness =
       readonly confirmedAt: Date | undefined;
     };
 
-/** The store is healthy, but its changes arrive more slowly than they are made. */
+/** The store is healthy, but the reader does not keep up with it. */
 export class LagError extends Error {}
 
 interface Source {
-  confirmedMs: number | undefined;
-  failure: { error: unknown; isOverdue: boolean; readonly timer: NodeJS.Timeout } | undefined;
+  readonly confirmedAt: Date | undefined;
+  /** The latest error since the confirmation. */
+  error: unknown;
+  /** When the source becomes stale, by `performance.now()`. */
+  deadlineMs: number;
+  timer: NodeJS.Timeout | undefined;
 }
+
+const UNCONFIRMED = new LagError(`no confirmation for ${CONFIRMATION_TTL_MS / 1_000} s`);
 
 /** Combines the sources of one reader, such as its ranges. The reader is stale if any of them is. */
 export class FreshnessTracker {
@@ -32,6 +41,7 @@ export class FreshnessTracker {
   readonly #onChange: (freshness: Freshness) => void;
   readonly #onReset: () => void;
   #reported: StaleCause | undefined;
+  #isClosed = false;
   #resetMs = Number.NEGATIVE_INFINITY;
 
   /** `onChange` is called when the reader becomes stale, when the cause changes, and when it recovers. */
@@ -46,41 +56,35 @@ export class FreshnessTracker {
   }
 
   get freshness(): Freshness {
-    let oldestMs = Number.POSITIVE_INFINITY;
-    let stale: Source['failure'];
-    for (const { confirmedMs, failure } of this.#sources.values()) {
-      oldestMs = Math.min(oldestMs, confirmedMs ?? oldestMs);
-      if (failure?.isOverdue) stale ??= failure;
+    const nowMs = performance.now();
+    let confirmedAt: Date | undefined;
+    let error: unknown;
+    for (const source of this.#sources.values()) {
+      if (confirmedAt === undefined || (source.confirmedAt ?? confirmedAt) < confirmedAt) ({ confirmedAt } = source);
+      if (source.deadlineMs <= nowMs && (error ?? UNCONFIRMED) === UNCONFIRMED) error = source.error ?? UNCONFIRMED;
     }
-    const confirmedAt = Number.isFinite(oldestMs) ? new Date(oldestMs) : undefined;
-    if (stale !== undefined) {
-      return { state: 'stale', cause: classify(stale.error), reason: messageOf(stale.error), confirmedAt };
-    }
+    if (error !== undefined) return { state: 'stale', cause: classify(error), reason: messageOf(error), confirmedAt };
     if (confirmedAt !== undefined) return { state: 'current', confirmedAt };
     return { state: 'stale', cause: 'starting', reason: 'no response yet', confirmedAt };
   }
 
-  confirm(source: unknown): void {
-    this.#settle(source, { confirmedMs: Date.now(), failure: undefined });
+  /** The confirmation expires after `ttlMs`, which can be infinite. */
+  confirm(key: unknown, ttlMs = CONFIRMATION_TTL_MS): void {
+    const wasStale = this.#remove(key);
+    const source = createSource(new Date());
+    this.#sources.set(key, source);
+    this.#expireWithin(source, ttlMs);
+    if (wasStale || (this.#reported !== undefined && this.#sources.size === 1)) this.#report();
   }
 
-  fail(source: unknown, error: unknown): void {
-    const state = this.#sources.get(source) ?? { confirmedMs: undefined, failure: undefined };
-    this.#sources.set(source, state);
-    if (state.failure !== undefined) {
-      const isNewCause = classify(error) !== classify(state.failure.error);
-      state.failure.error = error;
-      if (isNewCause && state.failure.isOverdue) this.#report();
-      return;
-    }
-    const expire = (): void => {
-      failure.isOverdue = true;
-      if (this.#reported === undefined) this.#report();
-    };
+  fail(key: unknown, error: unknown): void {
+    const source = this.#sources.get(key) ?? createSource(undefined);
+    this.#sources.set(key, source);
+    const isNewCause = classify(error) !== classify(source.error ?? UNCONFIRMED);
+    source.error = error;
+    if (isNewCause && source.deadlineMs <= performance.now()) this.#report();
     // A source that has never been read has no data that could outlast a short failure.
-    const graceMs = state.confirmedMs === undefined ? 0 : STALE_AFTER_MS;
-    const failure = { error, isOverdue: false, timer: setTimeout(expire, graceMs).unref() };
-    state.failure = failure;
+    this.#expireWithin(source, source.confirmedAt === undefined ? 0 : STALE_AFTER_MS);
   }
 
   /** The store was restored or rebuilt. All sources notice that at about the same time, and it is reported once. */
@@ -90,30 +94,48 @@ export class FreshnessTracker {
   }
 
   /** The source is no longer read. */
-  forget(source: unknown): void {
-    this.#settle(source, undefined);
+  forget(key: unknown): void {
+    if (this.#remove(key)) this.#report();
   }
 
   /** Stops the reports. */
   close(): void {
-    for (const { failure } of this.#sources.values()) clearTimeout(failure?.timer);
+    this.#isClosed = true;
+    for (const { timer } of this.#sources.values()) clearTimeout(timer);
   }
 
-  #settle(source: unknown, state: Source | undefined): void {
-    const failure = this.#sources.get(source)?.failure;
-    clearTimeout(failure?.timer);
-    if (state === undefined) this.#sources.delete(source);
-    else this.#sources.set(source, state);
-    if (failure?.isOverdue) this.#report();
+  /** Returns whether the source was stale. */
+  #remove(key: unknown): boolean {
+    const source = this.#sources.get(key);
+    clearTimeout(source?.timer);
+    this.#sources.delete(key);
+    return source !== undefined && source.deadlineMs <= performance.now();
+  }
+
+  #expireWithin(source: Source, delayMs: number): void {
+    const deadlineMs = performance.now() + delayMs;
+    if (deadlineMs >= source.deadlineMs) return;
+    source.deadlineMs = deadlineMs;
+    clearTimeout(source.timer);
+    if (this.#isClosed) return;
+    source.timer = setTimeout(() => {
+      // A timer can fire a fraction of a millisecond early.
+      source.deadlineMs = 0;
+      if (this.#reported === undefined) this.#report();
+    }, delayMs).unref();
   }
 
   #report(): void {
     const { freshness } = this;
     const cause = freshness.state === 'stale' ? freshness.cause : undefined;
-    if (cause === this.#reported) return;
-    this.#reported = cause === 'starting' ? undefined : cause;
-    if (cause !== 'starting') this.#onChange(freshness);
+    if (this.#isClosed || cause === this.#reported || cause === 'starting') return;
+    this.#reported = cause;
+    this.#onChange(freshness);
   }
+}
+
+function createSource(confirmedAt: Date | undefined): Source {
+  return { confirmedAt, error: undefined, deadlineMs: Number.POSITIVE_INFINITY, timer: undefined };
 }
 
 function classify(error: unknown): StaleCause {

@@ -10,7 +10,7 @@ const CAUSES: Readonly<Record<StaleCause, string>> = {
   unreachable: 'the store is unreachable',
   'no-leader': 'the cluster has no leader',
   rejected: 'the store rejects the requests',
-  lagging: 'the watch is falling behind',
+  lagging: 'it is falling behind the store',
   failed: 'an operation is failing',
 };
 

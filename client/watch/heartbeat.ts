@@ -11,7 +11,7 @@ import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { Backoff, sleep, within } from '../../lib/host/wait.ts';
 import type { CallOptions } from '../api.ts';
-import type { Watch } from './watch.ts';
+import type { RevisionSample, Watch } from './watch.ts';
 
 /** Leaves time to try another member. It grows with each failure, because a slow login counts toward it. */
 const READ_TIMEOUT_MS = 2_000;
@@ -19,6 +19,8 @@ const READ_TIMEOUT_MS_MAX = 10_000;
 const PROBE_TIMEOUT_MS = 1_500;
 /** Lets the other watches of a reopened stream resume before the first heartbeat. */
 const RESUME_DELAY_MS = 100;
+/** For a watch that was lagging, or resumed during a heartbeat. */
+const RECHECK_MS = 1_000;
 
 export interface HeartbeatHost {
   /** The watches that want confirmations and have been requested on the stream. */
@@ -45,8 +47,8 @@ export class Heartbeat {
   #dueMs = Number.POSITIVE_INFINITY;
   #isBeating = false;
   #failures = 0;
-  /** The store's revision at the previous heartbeat, which any healthy member has reached by now. */
-  #previousRevision = 0;
+  /** From the previous heartbeat. Any healthy member has reached it by now. */
+  #sample: RevisionSample = { revision: 0, atMs: 0 };
 
   constructor(host: HeartbeatHost, signal: AbortSignal) {
     this.#host = host;
@@ -73,18 +75,22 @@ export class Heartbeat {
     const [first] = watches;
     if (first === undefined) return;
     this.#isBeating = true;
-    const previousRevision = this.#previousRevision;
+    const earlier = this.#sample;
     const error = await this.#check(first.key);
     this.#isBeating = false;
     if (this.#signal.aborted) return;
     // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
     if (error?.status === GrpcStatus.PERMISSION_DENIED) first.end(error);
     else if (error !== undefined) for (const watch of watches) watch.doubt(error);
-    else for (const watch of watches) watch.confirm(previousRevision);
+    else for (const watch of watches) watch.confirm(earlier);
     this.#failures = error === undefined ? 0 : this.#failures + 1;
     if (error === undefined) this.#backoff.reset();
     if (error?.kind === 'unreachable') this.#schedule(this.#backoff.next());
-    for (const watch of this.#host.monitored()) this.#schedule(watch.heartbeatIntervalMs);
+    for (const watch of this.#host.monitored()) {
+      // A rejection is not retried early, because each attempt may cost the server a login.
+      const isPending = error === undefined && !watch.isConfirmed;
+      this.#schedule(isPending ? Math.min(RECHECK_MS, watch.heartbeatIntervalMs) : watch.heartbeatIntervalMs);
+    }
   }
 
   /** Resolves with the reason if the stream may be missing changes. */
@@ -99,14 +105,15 @@ export class Heartbeat {
       if (error instanceof RosterError) return error;
       throw error;
     }
+    const atMs = performance.now();
     // A proxy keeps the stream open while the store behind it is replaced.
     if (revision < reported) return this.#restart(`the store went back from revision ${reported} to ${revision}`);
     const needsProbe = host.revision < revision || host.isAwaitingAnswer;
     if (needsProbe && !(await this.#isResponsive(key))) return this.#restart('the watch stream is silent');
-    if (host.revision > 0 && host.revision < this.#previousRevision) {
+    if (host.revision > 0 && host.revision < this.#sample.revision) {
       return this.#restart(`the member that serves the watch is stuck at revision ${host.revision}`);
     }
-    this.#previousRevision = revision;
+    this.#sample = { revision, atMs };
     return undefined;
   }
 

@@ -18,8 +18,14 @@ export const WATCH_QUEUE_ITEMS_MAX = 4_096;
 export const WATCH_QUEUE_BYTES_MAX = 16 * 1024 * 1024;
 
 export const HEARTBEAT_INTERVAL_MS = 4_000;
-/** A watch that has received old events this recently is still catching up. */
-const CATCH_UP_MS = 500;
+/** A watch is lagging if a change takes longer than this to arrive. */
+const LAG_MS_MAX = 500;
+
+/** A revision of the store, and when it was read, by `performance.now()`. */
+export interface RevisionSample {
+  readonly revision: number;
+  readonly atMs: number;
+}
 
 export interface WatchHooks {
   readonly whole?: boolean | undefined;
@@ -145,7 +151,8 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   async verify(signal: AbortSignal): Promise<void> {
     const current = await this.#hooks.history?.findReset(signal).catch((error: unknown) => {
       // The server gives its own reason when it rejects the watch.
-      if (error instanceof RosterError && error.kind === 'refused') return undefined;
+      if (error instanceof RosterError && error.kind === 'refused' && error.code !== 'RequestTooManyRequests')
+        return undefined;
       throw error;
     });
     if (signal.aborted || this.#over) return;
@@ -220,10 +227,10 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     return this.#hooks.heartbeat?.intervalMs ?? HEARTBEAT_INTERVAL_MS;
   }
 
-  /** The stream is healthy. `dueRevision` is old enough that its events must have arrived long ago. */
-  confirm(dueRevision: number): void {
+  /** The stream is healthy. `earlier` is from the previous heartbeat. */
+  confirm(earlier: RevisionSample): void {
     if (this.#over || this.#released) return;
-    if (this.#next <= dueRevision && performance.now() - this.#lastEventsMs < CATCH_UP_MS) {
+    if (this.#next <= earlier.revision && this.#lastEventsMs > earlier.atMs + LAG_MS_MAX) {
       this.doubt(new LagError(`still receiving revision ${this.#next - 1}`));
       return;
     }

@@ -150,7 +150,8 @@ export class Mirror implements KeySource {
   async refresh(signal: AbortSignal): Promise<void> {
     try {
       await this.#list(this.#ranges, signal);
-      this.tracker.confirm(this);
+      // Valid until the next poll, whose failure is reported.
+      this.tracker.confirm(this, Number.POSITIVE_INFINITY);
     } catch (error) {
       if (!signal.aborted) this.tracker.fail(this, error);
       throw error;

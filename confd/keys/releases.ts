@@ -147,6 +147,7 @@ export class CanaryOverlay {
         await this.#settle(response.header?.revision ?? 0, signal);
         return read;
       });
+      if (ranges.length === 0) options.tracker.forget(this);
       if (lists !== undefined) await waitForChange(this.#client, lists, options);
     }
   }

@@ -92,6 +92,8 @@ export async function follow(
     }
   } finally {
     await inbox.close();
+    // Copying and comparing can take long, and report their own progress.
+    migration.tracker.forget(undefined);
   }
   return result;
 }
