@@ -35,7 +35,7 @@ export const GROUPS = [
   {
     name: 'core',
     test: sources(
-      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
+      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/grpc\/framing|lib\/host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
     ),
     priority: 3,
   },

@@ -69,15 +69,26 @@ const allowed: Record<string, readonly string[]> = {
   // What one program writes to the store and another reads. The console's pages do, too.
   model: [],
 
+  // Shared by the client and the server.
+  'lib/grpc/framing': ['core/errors.ts'],
   // A gRPC server that knows no store.
   'lib/grpc/http2': ['core/util'],
   'lib/grpc/call': ['core'],
-  'lib/grpc/server': ['lib/grpc/call', 'lib/grpc/http2', 'core'],
+  'lib/grpc/server': ['lib/grpc/framing', 'lib/grpc/call', 'lib/grpc/http2', 'core'],
 
   // Runs in a browser.
   'client/browser': ['client/options'],
   'client/options': ['core/util'],
-  client: ['client/options', 'model', 'lib/host', 'core/rpc', 'core/wire', 'core/util', 'core/errors.ts'],
+  client: [
+    'client/options',
+    'model',
+    'lib/grpc/framing',
+    'lib/host',
+    'core/rpc',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
 
   'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
 
@@ -149,7 +160,14 @@ const allowed: Record<string, readonly string[]> = {
     'server/config',
     'core',
   ],
-  'server/api/gateway': ['lib/grpc/call', 'lib/grpc/server', 'server/api/http', 'server/api/rpc', 'core'],
+  'server/api/gateway': [
+    'lib/grpc/framing',
+    'lib/grpc/call',
+    'lib/grpc/server',
+    'server/api/http',
+    'server/api/rpc',
+    'core',
+  ],
   'server/api/kv': [
     'lib/formats/schema',
     'lib/grpc/call',

@@ -1,8 +1,9 @@
 /** One gRPC call on a stream of HTTP/2: sends messages, receives messages, and finds out how the call ended. */
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
-import { GrpcStatus } from '../../core/errors.ts';
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { MessageReader, type MessageSink } from '../../lib/grpc/framing/message-reader.ts';
+import { addPrefix } from '../../lib/grpc/framing/prefix.ts';
 import { foreignOutcome, GrpcError, type Outcome, resetOutcome, statedOutcome } from './grpc-error.ts';
-import { framed, MessageReader } from './message-reader.ts';
 
 /** The limit of setTimeout. Later deadlines have no effect. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -37,10 +38,17 @@ export class Call {
     this.#stream = stream;
     this.#options = options;
     this.#events = events;
-    const deliver = (message: Buffer) => {
-      if (!this.#over) events.message(message);
+    const sink: MessageSink = {
+      announce: (bytes) => events.expect?.(bytes),
+      message: (bytes, start, end) => {
+        if (this.#over) return false;
+        // Decoded values are views of the message, and must not keep the rest of a chunk alive.
+        const message = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
+        events.message(message.length === bytes.buffer.byteLength ? message : Buffer.from(message));
+        return true;
+      },
     };
-    const reader = new MessageReader(options.receiveBytesMax, deliver, (bytes) => events.expect?.(bytes));
+    const reader = new MessageReader(sink, options.receiveBytesMax);
     stream.on('response', (headers: IncomingHttpHeaders) => {
       this.#outcome ??= statedOutcome(headers);
       const foreign = this.#outcome === undefined ? foreignOutcome(headers) : undefined;
@@ -52,10 +60,10 @@ export class Call {
     });
     stream.on('data', (chunk: Buffer) => {
       try {
-        if (!this.#over) reader.push(chunk);
+        if (!this.#over) reader.push(chunk, 0, chunk.length);
       } catch (error) {
-        if (!(error instanceof GrpcError)) throw error;
-        this.#abort(error);
+        if (!(error instanceof RosterError)) throw error;
+        this.#abort(new GrpcError(error.status, error.message));
       }
     });
     stream.on('end', () => {
@@ -76,8 +84,8 @@ export class Call {
       const text = `grpc: trying to send message larger than max (${message.length} vs. ${sendBytesMax})`;
       this.#abort(new GrpcError(GrpcStatus.RESOURCE_EXHAUSTED, text, { unhandled: true }));
     } else if (this.#stream.writable) {
-      if (last) this.#stream.end(framed(message));
-      else this.#stream.write(framed(message));
+      if (last) this.#stream.end(addPrefix(message));
+      else this.#stream.write(addPrefix(message));
     }
   }
 

@@ -10,7 +10,8 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Channel, type ChannelOptions } from '../../client/grpc/channel.ts';
 import { GrpcError } from '../../client/grpc/grpc-error.ts';
-import { framed, MessageReader } from '../../client/grpc/message-reader.ts';
+import { MessageReader } from '../../lib/grpc/framing/message-reader.ts';
+import { addPrefix } from '../../lib/grpc/framing/prefix.ts';
 import { MessageStream } from '../../client/grpc/message-stream.ts';
 import { proxyFor } from '../../client/grpc/proxy.ts';
 import { slowLine } from '../support/slow-line.ts';
@@ -57,7 +58,7 @@ function respond(
 ) {
   stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers(trailers));
-  for (const message of messages) stream.write(framed(Buffer.from(message)));
+  for (const message of messages) stream.write(addPrefix(Buffer.from(message)));
   stream.end();
 }
 
@@ -84,12 +85,15 @@ describe('messages of a response', () => {
       fc.array(fc.uint8Array({ maxLength: 40 })),
       fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 1 }),
       (messages, cuts) => {
-        const bytes = Buffer.concat(messages.map(framed));
+        const bytes = Buffer.concat(messages.map(addPrefix));
         const read: number[][] = [];
-        const reader = new MessageReader(100, (message) => read.push([...message]));
+        const reader = new MessageReader(
+          { message: (all, start, end) => read.push([...all.subarray(start, end)]) > 0 },
+          100,
+        );
         for (let at = 0, i = 0; at < bytes.length; i++) {
           const end = Math.min(bytes.length, at + cuts[i % cuts.length]!);
-          reader.push(bytes.subarray(at, end));
+          reader.push(bytes, at, end);
           at = end;
         }
         expect(read).toEqual(messages.map((message) => [...message]));
@@ -99,10 +103,10 @@ describe('messages of a response', () => {
   });
 
   it('are refused if they are too long or compressed', () => {
-    const read = (bytes: Buffer) => () => new MessageReader(10, () => {}).push(bytes);
-    expect(read(framed(Buffer.alloc(10)))).not.toThrow();
-    expect(read(framed(Buffer.alloc(11)))).toThrow('grpc: received message larger than max (11 vs. 10)');
-    expect(read(Buffer.from([1, 0, 0, 0, 0]))).toThrow('the server sent a compressed message');
+    const read = (bytes: Buffer) => () => new MessageReader({ message: () => true }, 10).push(bytes, 0, bytes.length);
+    expect(read(addPrefix(Buffer.alloc(10)))).not.toThrow();
+    expect(read(addPrefix(Buffer.alloc(11)))).toThrow('grpc: received message larger than max (11 vs. 10)');
+    expect(read(Buffer.from([1, 0, 0, 0, 0]))).toThrow('compressed flag set with identity or empty encoding');
   });
 });
 
@@ -200,7 +204,7 @@ describe('a stream', () => {
     const server = grpcServer((stream) => {
       closed.push(new Promise((resolve) => stream.once('close', () => resolve(stream.rstCode ?? 0))));
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
-      for (const one of ['a', 'b', 'c']) stream.write(framed(Buffer.from(one)));
+      for (const one of ['a', 'b', 'c']) stream.write(addPrefix(Buffer.from(one)));
     });
     const channel = await channelTo(await listening(server));
     const seen: string[] = [];

@@ -1,7 +1,8 @@
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { AssemblyMemory, MessageReader } from '../../lib/grpc/server/message-reader.ts';
+import { AssemblyMemory, MessageReader } from '../../lib/grpc/framing/message-reader.ts';
+import { chooseDecompressor } from '../../lib/grpc/server/decompress.ts';
 import { runs } from '../support/tier.ts';
 import { prefixed } from './rig.ts';
 
@@ -16,7 +17,7 @@ function collect(memory = new AssemblyMemory(1 << 30), encoding?: string) {
       return true;
     },
   };
-  return { messages, memory, reader: new MessageReader(sink, BYTES_MAX, memory, encoding) };
+  return { messages, memory, reader: new MessageReader(sink, BYTES_MAX, memory, chooseDecompressor(encoding)) };
 }
 
 describe('MessageReader', () => {

@@ -7,7 +7,9 @@ import { AssertionError } from '../../../core/util/assert.ts';
 import type { Admission, CallContext } from '../call/service.ts';
 import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
 import { type Deadlines, Timed } from './deadlines.ts';
-import { type AssemblyMemory, MessageReader, type MessageSink, PREFIX_BYTES } from './message-reader.ts';
+import { type AssemblyMemory, MessageReader, type MessageSink } from '../framing/message-reader.ts';
+import { PREFIX_BYTES } from '../framing/prefix.ts';
+import { chooseDecompressor } from './decompress.ts';
 import { trailers, trailersOnly } from './status.ts';
 
 /** Bytes of the messages of all calls, including prefixes. */
@@ -100,7 +102,12 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
 
   #assembler(): MessageReader {
     const { maxRequestBytes, memory } = this.environment;
-    this.#reader ??= new MessageReader(this, maxRequestBytes, memory, this.metadata('grpc-encoding'));
+    this.#reader ??= new MessageReader(
+      this,
+      maxRequestBytes,
+      memory,
+      chooseDecompressor(this.metadata('grpc-encoding')),
+    );
     return this.#reader;
   }
 
@@ -167,15 +174,4 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
     this.#listeners = undefined;
     if (listeners !== undefined) for (const listener of listeners) listener();
   }
-}
-
-/** Fills in the prefix for which `encode` has left room; returns `bytes`. */
-export function prefixed(bytes: Uint8Array): Uint8Array {
-  const length = bytes.length - PREFIX_BYTES;
-  bytes[0] = 0;
-  bytes[1] = length >>> 24;
-  bytes[2] = length >>> 16;
-  bytes[3] = length >>> 8;
-  bytes[4] = length;
-  return bytes;
 }

@@ -5,8 +5,7 @@
 import type { MessageType } from '../../../core/wire/schema.ts';
 import { Stencil } from '../../../core/wire/stencil.ts';
 import type { Copies } from '../call/copies.ts';
-import { prefixed } from './call.ts';
-import { PREFIX_BYTES } from './message-reader.ts';
+import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 
 const stencil: unique symbol = Symbol('stencil');
 
@@ -17,6 +16,6 @@ interface Carrier {
 /** The stencil of the response, for prefixed messages. All copies of one response must vary the same field. */
 export function stencilOf(type: MessageType<object>, { response, field }: Copies): Stencil<object> {
   const carrier = response as Carrier;
-  carrier[stencil] ??= new Stencil(type, response, field as never, PREFIX_BYTES, prefixed);
+  carrier[stencil] ??= new Stencil(type, response, field as never, PREFIX_BYTES, writePrefix);
   return carrier[stencil];
 }

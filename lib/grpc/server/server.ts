@@ -10,7 +10,7 @@ import type { RequestHeaders } from '../http2/header-list.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { Call, CallEnvironment, Traffic } from './call.ts';
 import { Deadlines, parseTimeout } from './deadlines.ts';
-import { AssemblyMemory } from './message-reader.ts';
+import { AssemblyMemory } from '../framing/message-reader.ts';
 import { trailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';

@@ -10,12 +10,12 @@ import { Copies } from '../call/copies.ts';
 import { RequestGate } from '../call/request-gate.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../call/service.ts';
 import type { CloseReason, Http2Stream } from '../http2/stream.ts';
-import { Call, type CallEnvironment, prefixed } from './call.ts';
+import { Call, type CallEnvironment } from './call.ts';
 import { missingRequest, multipleRequests } from './cardinality.ts';
 import { stencilOf } from './copies.ts';
 import { decodeRequest } from './decode.ts';
 import { HeldBytes } from './held-bytes.ts';
-import { PREFIX_BYTES } from './message-reader.ts';
+import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import { RESPONSE_HEADERS } from './status.ts';
 
 /** Requests of one stream that are handled per turn of the event loop. */
@@ -169,7 +169,7 @@ export class StreamCall extends Call {
     if (this.over) return true;
     if (!this.stream.headersSent) this.stream.sendHeaders(RESPONSE_HEADERS);
     if (response instanceof Copies) return this.#sendCopies(response);
-    const bytes = prefixed(encodeLent(this.#method.response, response, PREFIX_BYTES));
+    const bytes = writePrefix(encodeLent(this.#method.response, response, PREFIX_BYTES));
     this.environment.traffic.sent += bytes.length;
     return this.#sent(this.stream.sendLent(bytes));
   }

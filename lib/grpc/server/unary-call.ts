@@ -5,10 +5,10 @@ import { encode } from '../../../core/wire/binary.ts';
 import { isPieced, type PiecedReply } from '../call/pieced-reply.ts';
 import type { UnaryMethod } from '../call/service.ts';
 import type { Http2Stream } from '../http2/stream.ts';
-import { Call, type CallEnvironment, prefixed } from './call.ts';
+import { Call, type CallEnvironment } from './call.ts';
 import { missingRequest, multipleRequests } from './cardinality.ts';
 import { decodeRequest } from './decode.ts';
-import { PREFIX_BYTES } from './message-reader.ts';
+import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import { OK_TRAILERS, RESPONSE_HEADERS } from './status.ts';
 
 /** grpc-go's limit on the size of a message it sends. */
@@ -80,7 +80,7 @@ export class UnaryCall extends Call {
       return;
     }
     this.over = true;
-    const bytes = prefixed(encode(this.#method.response, result, PREFIX_BYTES));
+    const bytes = writePrefix(encode(this.#method.response, result, PREFIX_BYTES));
     this.environment.traffic.sent += bytes.length;
     this.stream.respond(RESPONSE_HEADERS, bytes, OK_TRAILERS);
   }

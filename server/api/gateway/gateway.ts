@@ -13,7 +13,7 @@ import type { MessageType } from '../../../core/wire/schema.ts';
 import { isPieced } from '../../../lib/grpc/call/pieced-reply.ts';
 import type { RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
-import { tooLarge } from '../../../lib/grpc/server/message-reader.ts';
+import { tooLarge } from '../../../lib/grpc/framing/message-reader.ts';
 import { heldBody } from '../http/held-body.ts';
 import { HttpCall } from '../http/http-call.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';

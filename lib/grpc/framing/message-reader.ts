@@ -2,10 +2,9 @@
  * Assembles length-prefixed messages from DATA frames (gRPC over HTTP/2: Length-Prefixed-Message). The size of each
  * message is limited, and so is the memory for incomplete messages of all calls together.
  */
-import { gunzipSync } from 'node:zlib';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
+import { PREFIX_BYTES } from './prefix.ts';
 
-export const PREFIX_BYTES = 5;
 const BUFFER_BYTES_MIN = 16 * 1024;
 
 /** Memory shared by the incomplete messages of all calls. */
@@ -34,7 +33,12 @@ export class AssemblyMemory {
   }
 }
 
+/** Throws a RosterError if the data is invalid, or the result exceeds `bytesMax`. */
+export type Decompress = (bytes: Buffer, bytesMax: number) => Buffer;
+
 export interface MessageSink {
+  /** The length of the next message, before it is read. */
+  announce?(bytes: number): void;
   /** One message, decompressed: `bytes[start..end]`. Returning false pauses the reader. */
   message(bytes: Uint8Array, start: number, end: number): boolean;
 }
@@ -43,19 +47,24 @@ export class MessageReader {
   readonly #sink: MessageSink;
   readonly #bytesMax: number;
   readonly #memory: AssemblyMemory;
-  /** Value of the grpc-encoding header. */
-  readonly #encoding: string | undefined;
+  readonly #decompress: Decompress | undefined;
   readonly #prefix = Buffer.alloc(PREFIX_BYTES);
   #prefixBytes = 0;
   #announced = 0;
   #body: Buffer | undefined;
   #bodyBytes = 0;
 
-  constructor(sink: MessageSink, bytesMax: number, memory: AssemblyMemory, encoding: string | undefined) {
+  /** Without `decompress`, compressed messages are rejected. */
+  constructor(
+    sink: MessageSink,
+    bytesMax: number,
+    memory = new AssemblyMemory(Number.POSITIVE_INFINITY),
+    decompress?: Decompress,
+  ) {
     this.#sink = sink;
     this.#bytesMax = bytesMax;
     this.#memory = memory;
-    this.#encoding = encoding;
+    this.#decompress = decompress;
   }
 
   /** True while a message is incomplete. */
@@ -77,6 +86,7 @@ export class MessageReader {
         if (this.#prefixBytes < PREFIX_BYTES) return at;
         this.#announced = this.#prefix.readUInt32BE(1);
         this.#check();
+        this.#sink.announce?.(this.#announced);
       }
       const missing = this.#announced - this.#bodyBytes;
       if (this.#bodyBytes === 0 && end - at >= missing) {
@@ -108,7 +118,7 @@ export class MessageReader {
     if (compressed > 1) {
       throw otherError(GrpcStatus.INTERNAL, `grpc: received unexpected payload format ${compressed}`);
     }
-    if (compressed === 1 && (this.#encoding === undefined || this.#encoding === 'identity')) {
+    if (compressed === 1 && this.#decompress === undefined) {
       throw otherError(GrpcStatus.INTERNAL, 'grpc: compressed flag set with identity or empty encoding');
     }
     if (this.#announced > this.#bytesMax) throw tooLarge(this.#announced, this.#bytesMax);
@@ -136,23 +146,8 @@ export class MessageReader {
     this.#prefixBytes = 0;
     this.#bodyBytes = 0;
     if (this.#prefix[0] === 0) return this.#sink.message(bytes, start, end);
-    const inflated = this.#inflate(bytes.subarray(start, end));
+    const inflated = this.#decompress!(bytes.subarray(start, end), this.#bytesMax);
     return this.#sink.message(inflated, 0, inflated.length);
-  }
-
-  #inflate(bytes: Buffer): Buffer {
-    try {
-      return gunzipSync(bytes, { maxOutputLength: Math.max(1, this.#bytesMax) });
-    } catch (cause) {
-      if ((cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') {
-        throw otherError(
-          GrpcStatus.RESOURCE_EXHAUSTED,
-          `grpc: received message after decompression larger than max ${this.#bytesMax}`,
-        );
-      }
-      const { message } = cause as Error;
-      throw otherError(GrpcStatus.INTERNAL, `grpc: failed to decompress the message: ${message}`, { cause });
-    }
   }
 }
 
