@@ -2,7 +2,7 @@
 import { RosterError } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../api.ts';
-import { del, get, pairAt, put, unchanged } from '../recipes/ops.ts';
+import { del, get, pairAt, put, unchanged } from '../txn.ts';
 
 /** Limits on one transaction, well within etcd's defaults of 128 operations and 1.5 MiB. */
 const BATCH_KEYS_MAX = 64;

@@ -9,7 +9,7 @@ import { CALL_NAMES, checkCallNames, namesCheck, wrong } from '../call-options.t
 import { prefixRange } from '../key.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { untilDeleted, waitOnLease } from './line.ts';
-import { absent, put } from './ops.ts';
+import { absent, put } from '../txn.ts';
 
 /** Closed while its key exists. */
 export class Gate {

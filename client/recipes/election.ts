@@ -11,7 +11,7 @@ import { lostOr } from '../checked-signal.ts';
 import { valueBytes } from '../key.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { firstInLine, takePlace, untilFirst, waitOnLease } from './line.ts';
-import { created, put } from './ops.ts';
+import { created, put } from '../txn.ts';
 
 export interface CampaignOptions extends CallOptions {
   /** The next candidate leads after this many seconds without a renewal. Default 10. */

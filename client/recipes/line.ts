@@ -9,7 +9,7 @@ import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { lostOr } from '../checked-signal.ts';
 import { prefixRange } from '../key.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
-import { absent, get, pairAt, put } from './ops.ts';
+import { absent, get, pairAt, put } from '../txn.ts';
 
 /** A place in the queue. */
 export interface Place {

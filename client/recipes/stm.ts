@@ -11,7 +11,7 @@ import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../api
 import { CALL_NAMES, checkWork, namesCheck } from '../call-options.ts';
 import { keyBytes, valueBytes } from '../key.ts';
 import { reasonOf } from '../until-answered.ts';
-import { del, put, unchanged } from './ops.ts';
+import { del, put, unchanged } from '../txn.ts';
 
 /** The interface with which the function given to `atomically` reads and writes. */
 export interface Memory {

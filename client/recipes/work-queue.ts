@@ -15,7 +15,7 @@ import { CALL_NAMES, checkCallNames, namesCheck } from '../call-options.ts';
 import { prefixRange } from '../key.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { whileKept } from './line.ts';
-import { absent, created, del, get, pairAt, put, unchanged } from './ops.ts';
+import { absent, created, del, get, pairAt, put, unchanged } from '../txn.ts';
 import { putLast } from './queue.ts';
 
 export interface WorkQueueOptions {

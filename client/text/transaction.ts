@@ -2,22 +2,13 @@
  * Transactions: conditions on keys, and what to do if all of them hold or not, in one atomic step. Their parts are made
  * with `key(...)` and `prefix(...)`.
  */
-import { defaults } from '../../core/wire/binary.ts';
-import {
-  Compare,
-  CompareResult,
-  CompareTarget,
-  DeleteRangeRequest,
-  PutRequest,
-  RangeRequest,
-  type RequestOp,
-  type ResponseOp,
-} from '../../core/wire/messages.ts';
+import type { Compare, RequestOp, ResponseOp } from '../../core/wire/messages.ts';
 import type { CallOptions } from '../api.ts';
 import { checkCallNames, namesCheck, wrong } from '../call-options.ts';
 import { keyBytes, prefixRange, valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { type LeaseReference, leaseId } from '../lease-reference.ts';
+import { absent, del, get, hasValue, present, put, unchanged } from '../txn.ts';
 import { type Entry, entryOf } from './entry.ts';
 
 /** Something that must be true of the store. */
@@ -69,36 +60,34 @@ export class KeyParts {
   }
 
   exists(): Condition {
-    return compare(this.#range, { result: NOT_EQUAL, target: CREATE, create_revision: 0 });
+    return { compare: present(this.#range) };
   }
 
   isMissing(): Condition {
-    return compare(this.#range, { target: CREATE, create_revision: 0 });
+    return { compare: absent(this.#range) };
   }
 
   /** The key exists and has this value. */
   is(value: string | Uint8Array): Condition {
-    return compare(this.#range, { target: CompareTarget.values.VALUE, value: valueBytes(value) });
+    return { compare: hasValue(this.#range, valueBytes(value)) };
   }
 
   /** The key was last written at this revision, so nobody has changed it since it was read. */
   isAtRevision(revision: number): Condition {
-    return compare(this.#range, { target: CompareTarget.values.MOD, mod_revision: revision });
+    return { compare: unchanged(this.#range, revision) };
   }
 
   get(): Operation<string | undefined> {
-    return { request: readOf(this.#range), resultOf: (response) => entriesOf(response)[0]?.value };
+    return { request: get(this.#range), resultOf: (response) => entriesOf(response)[0]?.value };
   }
 
   entry(): Operation<Entry | undefined> {
-    return { request: readOf(this.#range), resultOf: (response) => entriesOf(response)[0] };
+    return { request: get(this.#range), resultOf: (response) => entriesOf(response)[0] };
   }
 
   put(value: string | Uint8Array, options: { lease?: LeaseReference } = {}): Operation<undefined> {
     checkPut('key().put', options);
-    const { key } = this.#range;
-    const request_put = { ...defaults(PutRequest), key, value: valueBytes(value), lease: leaseId(options.lease) };
-    return { request: { request_put }, resultOf: () => undefined };
+    return { request: put(this.#range, valueBytes(value), leaseId(options.lease)), resultOf: () => undefined };
   }
 
   /** Its result is the number of deleted keys: 0 or 1. */
@@ -116,11 +105,11 @@ export class PrefixParts {
   }
 
   isEmpty(): Condition {
-    return compare(this.#range, { target: CREATE, create_revision: 0 });
+    return { compare: absent(this.#range) };
   }
 
   list(): Operation<Entry[]> {
-    return { request: readOf(this.#range), resultOf: entriesOf };
+    return { request: get(this.#range), resultOf: entriesOf };
   }
 
   /** Its result is the number of deleted keys. */
@@ -156,24 +145,13 @@ export async function runTransaction<Do extends Operations, Else extends Operati
   return { succeeded, revision: header!.revision, results } as TransactionResult<Do, Else>;
 }
 
-const { NOT_EQUAL } = CompareResult.values;
-const { CREATE } = CompareTarget.values;
-
-function compare(range: Range, condition: Partial<Compare>): Condition {
-  return { compare: { ...defaults(Compare), ...range, ...condition } };
-}
-
-function readOf(range: Range): RequestOp {
-  return { request_range: { ...defaults(RangeRequest), ...range } };
-}
-
 function entriesOf(response: ResponseOp): Entry[] {
   return response.response_range!.kvs.map(entryOf);
 }
 
 function deletionOf(range: Range): Operation<number> {
   return {
-    request: { request_delete_range: { ...defaults(DeleteRangeRequest), ...range } },
+    request: del(range),
     resultOf: (response) => response.response_delete_range!.deleted,
   };
 }

@@ -6,7 +6,7 @@ import { CALL_NAMES, namesCheck, wrong } from '../call-options.ts';
 import { keyBytes, prefixRange, valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { type LeaseReference, leaseId } from '../lease-reference.ts';
-import { del, get, pairAt, put, unchanged } from '../recipes/ops.ts';
+import { del, get, pairAt, put, unchanged } from '../txn.ts';
 
 export interface PutOptions extends CallOptions {
   /** The key disappears with this lease. */

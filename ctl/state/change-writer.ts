@@ -5,8 +5,7 @@
 import type { Client, RequestOp } from '../../client/index.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { RangeRequest } from '../../core/wire/messages.ts';
+import { get } from '../../client/txn.ts';
 import { BATCH_BYTES, Batches, OP_BYTES, type Sized } from './batches.ts';
 import { operation, unchanged } from './change-operations.ts';
 import type { Change } from './changes.ts';
@@ -105,9 +104,7 @@ export class ChangeWriter {
     const request = {
       compare: changes.map(unchanged),
       success: changes.flatMap((change) => [operation(change), ...this.#along(change)]),
-      failure: changes.map(({ key }) => ({
-        request_range: { ...defaults(RangeRequest), key, keys_only: true },
-      })),
+      failure: changes.map(({ key }) => get({ key }, { keys_only: true })),
     };
     try {
       const reason = changes[0]?.after?.reason;

@@ -4,12 +4,10 @@
  */
 import { type Context, Hono } from 'hono';
 import { z } from 'zod';
-import { keyBytes } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
-import { del, put } from '../../client/recipes/ops.ts';
+import { del, hasLease, put } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { Compare, CompareTarget, type RequestOp } from '../../core/wire/messages.ts';
+import type { RequestOp } from '../../core/wire/messages.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { readJson } from '../api/body.ts';
 import { Refusal } from '../api/refusal.ts';
@@ -84,7 +82,7 @@ export function externalRoutes({ client, catalog, layouts, callers }: ExternalPa
         if (pair !== undefined) changes.set(pair.key, put(pair.key, Buffer.from(pair.value)));
       }
     }
-    const compare = [...changes.keys()].map(withoutLease);
+    const compare = [...changes.keys()].map((key) => hasLease(key, 0n));
     const { succeeded, header } = await client.txn({ compare, success: [...changes.values()] });
     if (succeeded) await catalog.after(header!.revision - 1, COPY_WAIT_MS);
     return succeeded;
@@ -153,9 +151,4 @@ function inner(value: unknown): unknown {
 
 function refuseDatacenter(datacenter: string | null | undefined): void {
   if (datacenter && datacenter !== DATACENTER) throw new Refusal(500, 'No path to datacenter');
-}
-
-/** True if the key is missing, or belongs to no agent. */
-function withoutLease(key: string): Compare {
-  return { ...defaults(Compare), key: keyBytes(key), target: CompareTarget.values.LEASE, lease: 0n };
 }

@@ -1,13 +1,11 @@
 /** A caller that has presented a token, and what the store permits it. */
 import type { CallOptions } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
-import { keyBytes, prefixRange } from '../../../client/key.ts';
-import { absent, del } from '../../../client/recipes/ops.ts';
+import { absent, del, get, present } from '../../../client/txn.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import { defaults } from '../../../core/wire/binary.ts';
-import { Compare, CompareResult, DeleteRangeRequest, type RequestOp } from '../../../core/wire/messages.ts';
+import type { RequestOp } from '../../../core/wire/messages.ts';
 import { Refusal } from '../../api/refusal.ts';
-import { countSpan, packed, type Span } from '../kv/requests.ts';
+import { packed, type Span, toTarget } from '../kv/requests.ts';
 
 export interface Access {
   readonly span: Span;
@@ -61,13 +59,7 @@ export function prefixAccess(key: string, writes: boolean): Access {
   return { span: { key, isPrefix: true }, writes };
 }
 
-function present(key: string): Compare {
-  return { ...defaults(Compare), key: keyBytes(key), result: CompareResult.values.GREATER, version: 0 };
-}
-
 /** A deletion stands for any write: unlike puts, deletions may overlap in one transaction. */
 function operationOf({ span, writes }: Access): RequestOp {
-  if (!writes) return countSpan(span);
-  if (!span.isPrefix) return del(span.key);
-  return { request_delete_range: { ...defaults(DeleteRangeRequest), ...prefixRange(span.key) } };
+  return writes ? del(toTarget(span)) : get(toTarget(span), { count_only: true });
 }

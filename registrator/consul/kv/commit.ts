@@ -1,9 +1,10 @@
 /** Turns the result of operations into a transaction of the store, which fails if the keys have changed meanwhile. */
-import { absent, created, del, put, unchanged } from '../../../client/recipes/ops.ts';
+import { prefixRange } from '../../../client/key.ts';
+import { absent, created, del, put, unchanged, unchangedSince } from '../../../client/txn.ts';
 import type { Compare, RequestOp } from '../../../core/wire/messages.ts';
 import { delayKey, type Entry, lockKey, readState, STATES_ROOT, sessionKey, stateKey, stateText } from './entry.ts';
 import type { Draft } from './operations.ts';
-import { deleteTree, quietTree } from './requests.ts';
+import { deleteTree } from './requests.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** Above this number of keys, one comparison covers the states of all: etcd limits their number. */
@@ -61,7 +62,7 @@ function conditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
     return state !== undefined && (seen.keys.has(key) || readState(state).held !== undefined);
   };
   const isMany = [...keys].filter((key) => !isSingle(key)).length > SINGLE_MAX;
-  if (isMany) compare.push(quietTree(STATES_ROOT, snapshot.revision));
+  if (isMany) compare.push(unchangedSince(prefixRange(STATES_ROOT), snapshot.revision));
   for (const key of keys) {
     const { value, state } = snapshot.cell(key);
     if (isSingle(key) || !isMany) compare.push(unchanged(stateKey(key), state?.mod_revision ?? 0));
@@ -71,7 +72,10 @@ function conditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
   }
   for (const id of seen.sessions) compare.push(created(sessionKey(id), snapshot.session(id)!.created));
   for (const prefix of seen.trees) {
-    compare.push(quietTree(prefix, snapshot.revision), quietTree(stateKey(prefix), snapshot.revision));
+    compare.push(
+      unchangedSince(prefixRange(prefix), snapshot.revision),
+      unchangedSince(prefixRange(stateKey(prefix)), snapshot.revision),
+    );
     for (const [key, entry] of snapshot.tree(prefix)) compare.push(created(key, createdOf(entry)));
   }
   return compare;

@@ -1,17 +1,8 @@
-/** Parts of the store's transactions that the KV store needs, for keys as text. */
-import { keyBytes, prefixRange } from '../../../client/key.ts';
+/** Transaction helpers of the KV store: spans, deletions with exceptions, and more operations than etcd's limit. */
+import { prefixRange } from '../../../client/key.ts';
+import { del, type Target } from '../../../client/txn.ts';
 import { prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
-import {
-  Compare,
-  CompareResult,
-  CompareTarget,
-  DeleteRangeRequest,
-  PutRequest,
-  RangeRequest,
-  type RequestOp,
-  type ResponseOp,
-} from '../../../core/wire/messages.ts';
+import type { RequestOp, ResponseOp } from '../../../core/wire/messages.ts';
 
 /** A key, or all keys that begin with it. */
 export interface Span {
@@ -22,25 +13,8 @@ export interface Span {
 /** etcd's default limit on the operations of a transaction. A nested one gets what its parent leaves. */
 const OPS_MAX = 128;
 
-export function getTree(prefix: string): RequestOp {
-  return { request_range: { ...defaults(RangeRequest), ...prefixRange(prefix) } };
-}
-
-/** Counts the keys, and reads none. */
-export function countSpan({ key, isPrefix }: Span): RequestOp {
-  const range = isPrefix ? prefixRange(key) : { key: keyBytes(key) };
-  return { request_range: { ...defaults(RangeRequest), ...range, count_only: true } };
-}
-
-/** Changes the revision of a key, but not its value. */
-export function touch(key: string): RequestOp {
-  return { request_put: { ...defaults(PutRequest), key: keyBytes(key), ignore_value: true } };
-}
-
-/** True if no key below the prefix was written after the revision. A deletion does not show. */
-export function quietTree(prefix: string, revision: number): Compare {
-  const [target, result] = [CompareTarget.values.MOD, CompareResult.values.LESS];
-  return { ...defaults(Compare), ...prefixRange(prefix), target, result, mod_revision: revision + 1 };
+export function toTarget({ key, isPrefix }: Span): Target {
+  return isPrefix ? prefixRange(key) : key;
 }
 
 /** Deletes all keys below the prefix, except for these: a transaction can change a key only once. */
@@ -50,8 +24,7 @@ export function deleteTree(prefix: string, except: Iterable<string>): RequestOp[
   const starts = [start, ...kept.map((key) => `${key}\0`)];
   return starts.flatMap((key, at) => {
     const range_end = kept[at] ?? prefixEnd(start);
-    if (key === range_end) return [];
-    return [{ request_delete_range: { ...defaults(DeleteRangeRequest), key, range_end } }];
+    return key === range_end ? [] : [del({ key, range_end })];
   });
 }
 

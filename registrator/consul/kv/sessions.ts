@@ -8,7 +8,7 @@ import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshne
 import { mirror } from '../../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../../client/mirror/report.ts';
 import { keyBytes, prefixRange } from '../../../client/key.ts';
-import { absent, put } from '../../../client/recipes/ops.ts';
+import { absent, put } from '../../../client/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';

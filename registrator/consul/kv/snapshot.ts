@@ -1,12 +1,13 @@
 /** Reads from the store what the operations of a transaction need, all at one revision. */
 import type { KeyCalls } from '../../../client/key-calls.ts';
-import { get } from '../../../client/recipes/ops.ts';
+import { prefixRange } from '../../../client/key.ts';
+import { get } from '../../../client/txn.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../core/wire/messages.ts';
 import type { OnDamaged } from './damaged.ts';
 import { delayKey, type Entry, entryOf, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
 import type { Base, Operation } from './operations.ts';
-import { getTree, packed, unpacked } from './requests.ts';
+import { packed, unpacked } from './requests.ts';
 import { readSession, type Session } from './session.ts';
 
 interface Cell {
@@ -88,7 +89,7 @@ export async function readSnapshot(
   const reads: RequestOp[] = [
     ...keys.flatMap((key) => [get(key), get(stateKey(key)), get(lockKey(key)), get(delayKey(key))]),
     ...ids.map((id) => get(sessionKey(id))),
-    ...trees.flatMap((prefix) => [getTree(prefix), getTree(stateKey(prefix))]),
+    ...trees.flatMap((prefix) => [get(prefixRange(prefix)), get(prefixRange(stateKey(prefix)))]),
   ];
   const success = packed(reads);
   if (success === undefined) return undefined;

@@ -1,15 +1,16 @@
 /** Consul's KV store over the keys of an etcd v3 store: transactions, and the end of locks whose session has ended. */
 import type { Client } from '../../../client/client.ts';
-import { absent, del, get, pairAt, put, unchanged } from '../../../client/recipes/ops.ts';
+import { absent, del, get, pairAt, put, unchanged } from '../../../client/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import type { RequestOp } from '../../../core/wire/messages.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { commitOf } from './commit.ts';
 import type { OnDamaged } from './damaged.ts';
 import { delayKey, type Entry, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey, stateText } from './entry.ts';
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
-import { packed, touch } from './requests.ts';
+import { packed } from './requests.ts';
 import { entriesOf, readSnapshot, type Snapshot } from './snapshot.ts';
 
 /** Limit on attempts for one transaction while others change the same keys. */
@@ -131,4 +132,9 @@ export class KvStore {
 
 function tooMany(): Refusal {
   return new Refusal(413, 'Transaction contains too many operations for the store');
+}
+
+/** Changes the revision of a key, but not its value. */
+function touch(key: string): RequestOp {
+  return put(key, undefined, 0n, { ignore_value: true });
 }
