@@ -2,12 +2,12 @@
 import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
 import { similarNames } from '../core/util/similar-names.ts';
+import { UsageError } from '../core/util/usage-error.ts';
 import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 /** `roster`: runs a command. Handles what concerns the process: signals, exit codes and fatal errors. */
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
 import { AuditLog } from './config/audit-log.ts';
-import { UsageError } from '../core/util/usage-error.ts';
 import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
 import { serveHelp } from './config/serve-help.ts';

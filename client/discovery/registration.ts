@@ -6,8 +6,8 @@ import {
   formatDefaultId,
   formatEndpoint,
   type InstanceDefinition,
-  type Protocol,
   PROTOCOLS,
+  type Protocol,
   type ServiceState,
 } from '../../model/services/instance.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';

@@ -7,9 +7,9 @@ import { etcdOf, nameOf } from '../any-client.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease } from '../api.ts';
 import { CALL_NAMES, checkCallNames, namesCheck, wrong } from '../call-options.ts';
 import { prefixRange } from '../key.ts';
+import { absent, put } from '../txn.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { untilDeleted, waitOnLease } from './line.ts';
-import { absent, put } from '../txn.ts';
 
 /** Closed while its key exists. */
 export class Gate {

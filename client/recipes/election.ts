@@ -9,9 +9,9 @@ import type { AnyClient, CallOptions, CallTarget, EtcdClient } from '../api.ts';
 import { CALL_NAMES, checkCallNames, checkSignal, checkWork, namesCheck } from '../call-options.ts';
 import { lostOr } from '../checked-signal.ts';
 import { valueBytes } from '../key.ts';
+import { created, put } from '../txn.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { firstInLine, takePlace, untilFirst, waitOnLease } from './line.ts';
-import { created, put } from '../txn.ts';
 
 export interface CampaignOptions extends CallOptions {
   /** The next candidate leads after this many seconds without a renewal. Default 10. */

@@ -8,8 +8,8 @@ import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { lostOr } from '../checked-signal.ts';
 import { prefixRange } from '../key.ts';
-import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { absent, get, pairAt, put } from '../txn.ts';
+import { reasonOf, untilAnswered } from '../until-answered.ts';
 
 /** A place in the queue. */
 export interface Place {

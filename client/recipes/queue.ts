@@ -8,8 +8,8 @@ import { etcdOf, nameOf } from '../any-client.ts';
 import type { AnyClient, CallOptions, EtcdClient } from '../api.ts';
 import { checkCallNames } from '../call-options.ts';
 import { prefixRange, valueBytes } from '../key.ts';
-import { limited, reasonOf, untilAnswered } from '../until-answered.ts';
 import { absent, del, put, unchanged } from '../txn.ts';
+import { limited, reasonOf, untilAnswered } from '../until-answered.ts';
 
 /** Decimal digits of a revision in a key, enough for 2^63. */
 const REVISION_DIGITS = 20;

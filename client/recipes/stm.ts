@@ -10,8 +10,8 @@ import { etcdOf } from '../any-client.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../api.ts';
 import { CALL_NAMES, checkWork, namesCheck } from '../call-options.ts';
 import { keyBytes, valueBytes } from '../key.ts';
-import { reasonOf } from '../until-answered.ts';
 import { del, put, unchanged } from '../txn.ts';
+import { reasonOf } from '../until-answered.ts';
 
 /** The interface with which the function given to `atomically` reads and writes. */
 export interface Memory {

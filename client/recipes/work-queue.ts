@@ -13,9 +13,9 @@ import { etcdOf, nameOf } from '../any-client.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease, WatchEvent } from '../api.ts';
 import { CALL_NAMES, checkCallNames, namesCheck } from '../call-options.ts';
 import { prefixRange } from '../key.ts';
+import { absent, created, del, get, pairAt, put, unchanged } from '../txn.ts';
 import { reasonOf, untilAnswered } from '../until-answered.ts';
 import { whileKept } from './line.ts';
-import { absent, created, del, get, pairAt, put, unchanged } from '../txn.ts';
 import { putLast } from './queue.ts';
 
 export interface WorkQueueOptions {

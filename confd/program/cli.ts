@@ -3,8 +3,8 @@
  * the settings are reloaded, it restarts the renderer. The caller handles signals.
  */
 import { resolveSrv } from 'node:dns/promises';
-import { UsageError } from '../../core/util/usage-error.ts';
 import type { EtcdClient } from '../../client/api.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';

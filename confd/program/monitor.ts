@@ -4,9 +4,9 @@
  */
 import type { RequestListener } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
-import { UsageError } from '../../core/util/usage-error.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import type { RendererHooks } from '../events.ts';

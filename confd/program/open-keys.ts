@@ -3,13 +3,13 @@
  * creates the client of the store.
  */
 import type { RedisOptions } from 'ioredis';
-import { UsageError } from '../../core/util/usage-error.ts';
 import type { EtcdClient } from '../../client/api.ts';
 import { Client } from '../../client/client.ts';
 import { type Credentials, currentPassword } from '../../client/login.ts';
 import { agentName } from '../../client/own-name.ts';
 import type { TlsOptions } from '../../client/tls.ts';
 import { RosterError } from '../../core/errors.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { loadTls } from '../../lib/flags/connection.ts';
 import { readPasswordFile } from '../../lib/host/credential-files.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';

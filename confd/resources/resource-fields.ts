@@ -1,8 +1,8 @@
 /** The fields of resource files with their types and defaults. Released names must not change. */
 import { constants } from 'node:os';
 import { z } from 'zod';
-import type { Command } from '../../lib/host/command.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
+import type { Command } from '../../lib/host/command.ts';
 import { groupId, userId } from './owner.ts';
 
 /** Limit on the number of backups. */

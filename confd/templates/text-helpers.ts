@@ -3,9 +3,9 @@
  * never a value.
  */
 import { randomUUID } from 'node:crypto';
-import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { ITEMS_MAX } from '../../lib/go-template/budget.ts';
 import { byteStringToText, bytesToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
+import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { basePath, compareText, dirPath, servicePath } from '../../lib/text/go-path.ts';
 import { toLower, toUpper } from '../../lib/text/runes.ts';
 import { renderBudget } from './render-budget.ts';

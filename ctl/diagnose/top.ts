@@ -1,7 +1,7 @@
 /** top: the current load of each member, from two samples of its status and metrics. Redraws itself on a terminal. */
 import type { Command } from 'commander';
-import { parseDuration } from '../../lib/flags/duration.ts';
 import { tableLines } from '../../core/util/text-table.ts';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { getText } from '../http.ts';

@@ -3,10 +3,10 @@
  * target.
  */
 import type { Command } from 'commander';
-import { splitEndpoints } from '../../lib/flags/connection.ts';
 import type { Client, KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { splitEndpoints } from '../../lib/flags/connection.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';

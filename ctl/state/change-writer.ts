@@ -3,9 +3,9 @@
  * Counts written and skipped keys.
  */
 import type { Client, RequestOp } from '../../client/index.ts';
+import { get } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { get } from '../../client/txn.ts';
 import { BATCH_BYTES, Batches, OP_BYTES, type Sized } from './batches.ts';
 import { operation, unchanged } from './change-operations.ts';
 import type { Change } from './changes.ts';

@@ -2,9 +2,10 @@
  * Types of flag values: numbers with limits, durations, booleans, URLs. The error of each parser says what is
  * expected.
  */
+
+import { UsageError } from '../../core/util/usage-error.ts';
 import { parseBoolean } from './boolean.ts';
 import { parseDuration } from './duration.ts';
-import { UsageError } from '../../core/util/usage-error.ts';
 import type { Flag } from './table.ts';
 
 export function text(initial: string, help: string): Flag<string> {

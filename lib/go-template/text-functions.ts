@@ -1,7 +1,7 @@
 /** confd's functions for text and lists, with the results of Go's strings, path and strconv packages. */
 import { createHash } from 'node:crypto';
-import { parseGoBoolean } from '../text/go-boolean.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
+import { parseGoBoolean } from '../text/go-boolean.ts';
 import { basePath, dirPath } from '../text/go-path.ts';
 import { runeCount, splitRunes, toLower, toUpper } from '../text/runes.ts';
 import { type Budget, ITEMS_MAX } from './budget.ts';

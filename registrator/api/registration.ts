@@ -1,10 +1,10 @@
 /** What callers of the API register: one service, with the fields and rules of the service files. */
 import { z } from 'zod';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { fullName } from '../desired.ts';
 import { serviceOf } from '../files/defined-service.ts';
 import { DefinitionError, readService } from '../files/definition.ts';
 import type { CheckDefinition } from '../health/definition.ts';
-import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Service } from '../service.ts';
 import type { SourceContext } from '../source.ts';
 import { Refusal } from './refusal.ts';

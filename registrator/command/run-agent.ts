@@ -3,8 +3,8 @@
  * `--dry-run`.
  */
 import { type Command, Option } from 'commander';
-import type { Environment } from '../../lib/flags/environment.ts';
 import { RosterError } from '../../core/errors.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
 import { EngineError } from '../../lib/host/docker/engine.ts';
 import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
 import type { Logger } from '../../lib/host/log.ts';

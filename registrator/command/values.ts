@@ -1,12 +1,12 @@
 /** Parsers for the values of flags. Their errors say what was expected. */
 
 import { InvalidArgumentError } from 'commander';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { parseTcpAddress, type TcpAddress } from '../../lib/http/address.ts';
 import { SYSTEM_PREFIX } from '../../model/prefixes.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import { normalizePrefix } from '../../model/services/layout.ts';
 import type { StopPolicy } from '../agent.ts';
-import { parseDuration } from '../../lib/flags/duration.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
 
 export function wholeNumber(min: number, max: number): (text: string) => number {

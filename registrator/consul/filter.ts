@@ -3,8 +3,8 @@
  * {@link Fields} says which of them Consul knows. An entry may leave out fields that are empty.
  */
 import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../lib/go-template/pattern.ts';
-import { type Comparison, type Expression, FilterError, type Operator, parseFilter } from './filter-syntax.ts';
 import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
+import { type Comparison, type Expression, FilterError, type Operator, parseFilter } from './filter-syntax.ts';
 
 /** The type of a field. */
 export type Field = 'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: Fields } | Fields;

@@ -3,11 +3,11 @@
  * without underscores. Fields that Roster cannot honour are refused instead of ignored.
  */
 import { z } from 'zod';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { formatDefaultId, PROTOCOLS } from '../../model/services/instance.ts';
 import { Refusal } from '../api/refusal.ts';
 import { definedService, type RegistrationForm } from '../api/registration.ts';
 import { NO_PORT } from '../files/definition.ts';
-import { parseDuration } from '../../lib/flags/duration.ts';
 
 export const CONSUL_STATUSES = ['passing', 'warning', 'critical'] as const;
 

@@ -1,10 +1,10 @@
 /** Reads the parameters that the requests of Consul's API have in common. Errors have Consul's texts. */
 import type { Context } from 'hono';
 import { parseGoDuration } from '../../lib/flags/duration.ts';
+import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { Refusal } from '../api/refusal.ts';
 import { compileFilter, type Fields } from './filter.ts';
 import { FilterError } from './filter-syntax.ts';
-import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { DATACENTER } from './views.ts';
 
 /** How long a blocking query waits by default, and at most. */

@@ -5,12 +5,12 @@
 
 import { isIP } from 'node:net';
 import { z } from 'zod';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { PROTOCOLS } from '../../model/services/instance.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import { withPort } from '../address/tagged.ts';
 import { parseStatuses } from '../health/statuses.ts';
-import { parseDuration } from '../../lib/flags/duration.ts';
 import { splitList } from '../metadata/settings.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
 

@@ -2,6 +2,8 @@
  * Reads the SERVICE_CHECK_* settings of a container. Registrator passes them to Consul; here the agent runs the checks
  * itself. They connect only to the registered address, and scripts run only in the container.
  */
+
+import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Check, Probe } from '../health/check.ts';
 import {
   type CheckContext,
@@ -11,7 +13,6 @@ import {
   timedCheck,
 } from '../health/definition.ts';
 import { parseStatuses, type StatusRanges } from '../health/statuses.ts';
-import { parseDuration } from '../../lib/flags/duration.ts';
 import { SettingError } from './naming.ts';
 import { isOn, type Settings } from './settings.ts';
 

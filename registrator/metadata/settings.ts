@@ -3,7 +3,7 @@
  * Roster's own `roster.*` labels.
  */
 import { parseBoolean } from '../../lib/flags/boolean.ts';
-import { type Protocol, PROTOCOLS } from '../../model/services/instance.ts';
+import { PROTOCOLS, type Protocol } from '../../model/services/instance.ts';
 import { trimmed } from './text.ts';
 
 export interface Setting {

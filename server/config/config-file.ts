@@ -3,9 +3,9 @@
  * correspond to flags. Returns flag names and texts, which the flag table interprets.
  */
 import { similarNames } from '../../core/util/similar-names.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { parseYaml, type YamlDocument } from '../../lib/formats/yaml.ts';
-import { UsageError } from '../../core/util/usage-error.ts';
 
 export interface FileSetting {
   /** Name of the flag. */

@@ -3,8 +3,8 @@
  * is used only while the data directory is empty; afterwards the directory holds the members.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
-import { memberId } from './identity.ts';
 import { checkUrl } from '../../lib/flags/values.ts';
+import { memberId } from './identity.ts';
 
 export interface InitialMember {
   /** The ID that the member has in a new cluster. */

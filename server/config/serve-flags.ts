@@ -3,20 +3,9 @@
  * options"), and the checks that involve several flags.
  */
 
-import { BCRYPT_COST, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './bcrypt-cost.ts';
-import { checkDiscoveryFlags, discoveryFlags } from './discovery-flags.ts';
-import { featureGates, GATES_WITH_EFFECT } from './feature-gates.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
-import { ignoredFlags } from './ignored-flags.ts';
-import { type FirstAccess, imageVariables, readImageVariables } from './image-variables.ts';
-import { parseInitialCluster } from './initial-cluster.ts';
-import { logOutputs } from './log.ts';
-import { olderFlags, refusedFlags } from './older-flags.ts';
-import { parseRetention } from './retention.ts';
-import { readSources, type Sources } from './sources.ts';
-import { checkTlsFlags, tlsFlags } from './tls-flags.ts';
 import {
   choice,
   duration,
@@ -30,6 +19,17 @@ import {
   whole,
   wordSet,
 } from '../../lib/flags/values.ts';
+import { BCRYPT_COST, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './bcrypt-cost.ts';
+import { checkDiscoveryFlags, discoveryFlags } from './discovery-flags.ts';
+import { featureGates, GATES_WITH_EFFECT } from './feature-gates.ts';
+import { ignoredFlags } from './ignored-flags.ts';
+import { type FirstAccess, imageVariables, readImageVariables } from './image-variables.ts';
+import { parseInitialCluster } from './initial-cluster.ts';
+import { logOutputs } from './log.ts';
+import { olderFlags, refusedFlags } from './older-flags.ts';
+import { parseRetention } from './retention.ts';
+import { readSources, type Sources } from './sources.ts';
+import { checkTlsFlags, tlsFlags } from './tls-flags.ts';
 
 const UINT32_MAX = 0xffff_ffff;
 /** A larger request would exceed the limits of a log record. */

@@ -5,8 +5,6 @@
  */
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { type FileSetting, parseConfigFile } from './config-file.ts';
-import { parseEnvironmentFile } from './environment-file.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type Environment, environmentName } from '../../lib/flags/environment.ts';
 import {
@@ -18,6 +16,8 @@ import {
   readArguments,
   suggestion,
 } from '../../lib/flags/table.ts';
+import { type FileSetting, parseConfigFile } from './config-file.ts';
+import { parseEnvironmentFile } from './environment-file.ts';
 import type { OlderFlag } from './older-flags.ts';
 
 /** All known names, in the order in which they are looked up. */

@@ -3,11 +3,11 @@
  * them. Does not read the files.
  */
 
-import { openSslCiphers } from './cipher-suites.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
-import { isSecureUrl } from './socket-address.ts';
 import { choice, flag, list, text, whole } from '../../lib/flags/values.ts';
+import { openSslCiphers } from './cipher-suites.ts';
+import { isSecureUrl } from './socket-address.ts';
 
 const VALIDITY_YEARS_MAX = 100;
 

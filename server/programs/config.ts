@@ -2,13 +2,14 @@
  * `roster config check`: reads the flags, variables and files that `roster serve` would read, and prints the value of
  * each flag and where it comes from. Starts and creates nothing.
  */
-import { readAuthToken } from '../api/security/auth-token.ts';
+
 import { UsageError } from '../../core/util/usage-error.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
 import { valueText } from '../../lib/flags/help.ts';
 import type { Flag } from '../../lib/flags/table.ts';
+import { readAuthToken } from '../api/security/auth-token.ts';
 import { shownValue } from '../config/secrets.ts';
 import { readServeConfiguration, type ServeConfiguration, serveFlags } from '../config/serve-flags.ts';
-import type { Environment } from '../../lib/flags/environment.ts';
 
 const HELP = `usage: roster config check [flags]
 

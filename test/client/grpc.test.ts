@@ -10,10 +10,10 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Channel, type ChannelOptions } from '../../client/grpc/channel.ts';
 import { GrpcError } from '../../client/grpc/grpc-error.ts';
-import { MessageReader } from '../../lib/grpc/framing/message-reader.ts';
-import { addPrefix } from '../../lib/grpc/framing/prefix.ts';
 import { MessageStream } from '../../client/grpc/message-stream.ts';
 import { proxyFor } from '../../client/grpc/proxy.ts';
+import { MessageReader } from '../../lib/grpc/framing/message-reader.ts';
+import { addPrefix } from '../../lib/grpc/framing/prefix.ts';
 import { slowLine } from '../support/slow-line.ts';
 
 const closing: (() => unknown)[] = [];

@@ -4,7 +4,6 @@ import { lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFil
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { UsageError } from '../../core/util/usage-error.ts';
 import { KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
 import { readSettings } from '../../confd/program/settings.ts';
@@ -16,6 +15,7 @@ import { unifiedDiff } from '../../confd/targets/diff.ts';
 import { STALE_STAGE_MS, StaleStages } from '../../confd/targets/stale-stages.ts';
 import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../confd/targets/target.ts';
 import { TemplateCache } from '../../confd/templates/template-cache.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { OUTPUT_BYTES_MAX, runCommand } from '../../lib/host/command.ts';
 
 let folder: string;

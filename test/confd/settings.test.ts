@@ -2,8 +2,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { UsageError } from '../../core/util/usage-error.ts';
 import { readSettings } from '../../confd/program/settings.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 describe("confd's command line", () => {
   let folder: string;

@@ -2,8 +2,8 @@ import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, sy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { AuditLog, WAITING_MAX } from '../../server/config/audit-log.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { AuditLog, WAITING_MAX } from '../../server/config/audit-log.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'roster-audit-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

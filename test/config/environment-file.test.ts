@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { parseEnvironmentFile } from '../../server/config/environment-file.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { parseEnvironmentFile } from '../../server/config/environment-file.ts';
 
 const values = (content: string) =>
   Object.fromEntries(parseEnvironmentFile(content, 'f').map(({ name, value }) => [name, value]));

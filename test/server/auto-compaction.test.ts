@@ -1,7 +1,7 @@
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
-import type * as m from '../../core/wire/messages.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import type * as m from '../../core/wire/messages.ts';
 import type { Retention } from '../../server/config/retention.ts';
 import { parseRetention } from '../../server/config/retention.ts';
 import { AutoCompaction, PeriodicSchedule, RevisionSchedule } from '../../server/member/upkeep/auto-compaction.ts';

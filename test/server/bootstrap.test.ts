@@ -1,7 +1,7 @@
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
-import type { Member } from '../../core/wire/messages.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import type { Member } from '../../core/wire/messages.ts';
 import { clusterId, memberId } from '../../server/config/identity.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { type AskCluster, bootstrap, type RemoteCluster } from '../../server/member/start/bootstrap.ts';

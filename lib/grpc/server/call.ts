@@ -5,10 +5,10 @@
 import { type GrpcStatus, RosterError, GrpcStatus as Status } from '../../../core/errors.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
 import type { Admission, CallContext } from '../call/service.ts';
-import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
-import { type Deadlines, Timed } from './deadlines.ts';
 import { type AssemblyMemory, MessageReader, type MessageSink } from '../framing/message-reader.ts';
 import { PREFIX_BYTES } from '../framing/prefix.ts';
+import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
+import { type Deadlines, Timed } from './deadlines.ts';
 import { chooseDecompressor } from './decompress.ts';
 import { trailers, trailersOnly } from './status.ts';
 

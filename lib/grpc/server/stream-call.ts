@@ -9,13 +9,13 @@ import { encodeLent } from '../../../core/wire/binary.ts';
 import { Copies } from '../call/copies.ts';
 import { RequestGate } from '../call/request-gate.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../call/service.ts';
+import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream } from '../http2/stream.ts';
 import { Call, type CallEnvironment } from './call.ts';
 import { missingRequest, multipleRequests } from './cardinality.ts';
 import { stencilOf } from './copies.ts';
 import { decodeRequest } from './decode.ts';
 import { HeldBytes } from './held-bytes.ts';
-import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import { RESPONSE_HEADERS } from './status.ts';
 
 /** Requests of one stream that are handled per turn of the event loop. */

@@ -4,11 +4,11 @@ import { assert } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { isPieced, type PiecedReply } from '../call/pieced-reply.ts';
 import type { UnaryMethod } from '../call/service.ts';
+import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import { Call, type CallEnvironment } from './call.ts';
 import { missingRequest, multipleRequests } from './cardinality.ts';
 import { decodeRequest } from './decode.ts';
-import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import { OK_TRAILERS, RESPONSE_HEADERS } from './status.ts';
 
 /** grpc-go's limit on the size of a message it sends. */

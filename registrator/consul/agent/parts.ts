@@ -1,11 +1,11 @@
 /** What the routes below `/v1/agent/` share. */
 import type { Context } from 'hono';
+import { parseGoBoolean } from '../../../lib/text/go-boolean.ts';
 import type { RunningAgent } from '../../agent.ts';
 import { Refusal } from '../../api/refusal.ts';
 import type { Registrations } from '../../api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import type { Fields } from '../filter.ts';
-import { parseGoBoolean } from '../../../lib/text/go-boolean.ts';
 import { readFilter } from '../query.ts';
 import type { Waits } from '../waits.ts';
 import type { HostChecks } from './host-checks.ts';

@@ -1,8 +1,8 @@
 /** A session of Consul's API, which can hold locks: its request, its value in the store, and its JSON. */
 import { z } from 'zod';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import { parseGoDuration } from '../../../lib/flags/duration.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
+import { parseGoDuration } from '../../../lib/flags/duration.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { plainFields } from '../form.ts';
 import { type OnDamaged, parseRecord } from './damaged.ts';

@@ -4,10 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Client } from '../../../client/client.ts';
+import { keyBytes, prefixRange } from '../../../client/key.ts';
 import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { mirror } from '../../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../../client/mirror/report.ts';
-import { keyBytes, prefixRange } from '../../../client/key.ts';
 import { absent, put } from '../../../client/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';

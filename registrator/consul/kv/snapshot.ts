@@ -1,6 +1,7 @@
 /** Reads from the store what the operations of a transaction need, all at one revision. */
-import type { KeyCalls } from '../../../client/key-calls.ts';
+
 import { prefixRange } from '../../../client/key.ts';
+import type { KeyCalls } from '../../../client/key-calls.ts';
 import { get } from '../../../client/txn.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../core/wire/messages.ts';

@@ -5,8 +5,8 @@
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { Context, MiddlewareHandler } from 'hono';
-import { commonNameOf } from '../../../lib/grpc/http2/common-name.ts';
 import { originOf } from '../../../lib/flags/values.ts';
+import { commonNameOf } from '../../../lib/grpc/http2/common-name.ts';
 
 /** Where a request came from: an HTTP/1.1 message, or what the listener knows of an HTTP/2 connection. */
 export interface HttpEnvironment {

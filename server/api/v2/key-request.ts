@@ -3,11 +3,11 @@
  * (v2http.parseKeyRequest).
  */
 
-import { parseGoBoolean } from '../../../lib/text/go-boolean.ts';
 import { LEASE_TTL_SECONDS_MAX } from '../../../core/lease/lessor.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString } from '../../../core/util/bytes.ts';
 import { cleanPath, DEPTH_MAX, isTooDeep, isUtf8 } from '../../../core/v2/paths.ts';
 import { V2Op, type V2Request } from '../../../core/wire/stored.ts';
+import { parseGoBoolean } from '../../../lib/text/go-boolean.ts';
 import { V2Error, V2ErrorCode } from './errors.ts';
 import { type Form, FormError } from './form.ts';
 

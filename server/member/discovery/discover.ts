@@ -4,10 +4,10 @@
  */
 
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { loadTls } from '../../../lib/flags/connection.ts';
 import type { DiscoveryFlags } from '../../config/discovery-flags.ts';
 import { memberId } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
-import { loadTls } from '../../../lib/flags/connection.ts';
 import type { BootstrapFlags } from '../start/bootstrap.ts';
 import { Dns } from './dns.ts';
 import { membersBySrv } from './srv.ts';

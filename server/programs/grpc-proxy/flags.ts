@@ -1,5 +1,5 @@
 /** The flags of `roster grpc-proxy start`, with etcd's names and defaults, and the checks across them. */
-import { srvFlags } from '../../config/discovery-flags.ts';
+
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type Flag, type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
 import {
@@ -13,6 +13,7 @@ import {
   text,
   whole,
 } from '../../../lib/flags/values.ts';
+import { srvFlags } from '../../config/discovery-flags.ts';
 import { hostPort } from '../tcp-gateway/flags.ts';
 
 const UINT32_MAX = 0xffff_ffff;

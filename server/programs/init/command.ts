@@ -10,9 +10,9 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
+import { flag, list, literal, text, whole } from '../../../lib/flags/values.ts';
 import { isExecutable } from '../../config/package-files.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
-import { flag, list, literal, text, whole } from '../../../lib/flags/values.ts';
 import { isHost, type Plan, parseMembers, settingsOf } from './settings.ts';
 import { isInHome, unitText } from './unit.ts';
 

@@ -5,9 +5,9 @@
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
+import { choice, flag, literal, text, urls, whole } from '../../../lib/flags/values.ts';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import { DEFAULT_PEER_URL } from '../../config/serve-flags.ts';
-import { choice, flag, literal, text, urls, whole } from '../../../lib/flags/values.ts';
 import { type BackupSource, backupSource } from '../../storage/snapshot/backup-source.ts';
 import { restoreSnapshot } from '../../storage/snapshot/restore.ts';
 import { snapshotStatus } from '../../storage/snapshot/status.ts';

@@ -1,6 +1,7 @@
 /** Commands whose only word is `start`, and which run until they are stopped: `roster gateway` and `roster grpc-proxy`. */
-import { aborted } from '../../../lib/host/wait.ts';
+
 import { UsageError } from '../../../core/util/usage-error.ts';
+import { aborted } from '../../../lib/host/wait.ts';
 
 export interface StartCommand {
   /** The word after `roster`. */

@@ -1,8 +1,9 @@
 /** The flags of `roster gateway start`, with etcd's names and defaults. */
-import { srvFlags } from '../../config/discovery-flags.ts';
+
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
 import { choice, duration, flag, list, text, whole } from '../../../lib/flags/values.ts';
+import { srvFlags } from '../../config/discovery-flags.ts';
 
 const { 'discovery-srv': srv, 'discovery-srv-name': srvName, 'discovery-dns-servers': dnsServers } = srvFlags;
 

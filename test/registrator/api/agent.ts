@@ -2,8 +2,10 @@
 
 import { Hono } from 'hono';
 import { Client } from '../../../client/index.ts';
+import type { ListenAddress } from '../../../lib/http/address.ts';
 import { type AgentOptions, startAgent } from '../../../registrator/agent.ts';
 import { serveApi } from '../../../registrator/api/serve.ts';
+import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { Callers } from '../../../registrator/consul/access/callers.ts';
 import { guardRoutes } from '../../../registrator/consul/access/guard.ts';
 import { apiSources } from '../../../registrator/consul/agent/sources.ts';
@@ -12,8 +14,6 @@ import { externalRoutes } from '../../../registrator/consul/external.ts';
 import { openKv } from '../../../registrator/consul/kv/open.ts';
 import { leaderCheck } from '../../../registrator/consul/quorum.ts';
 import { Waits } from '../../../registrator/consul/waits.ts';
-import { Catalog } from '../../../registrator/catalog/catalog.ts';
-import type { ListenAddress } from '../../../lib/http/address.ts';
 import { recordingLog } from '../store.ts';
 
 export interface ApiAgentOptions extends Partial<AgentOptions> {
