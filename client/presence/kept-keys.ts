@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
-import type { EtcdClient } from '../api.ts';
+import type { EtcdClient, WatchOptions } from '../api.ts';
 import { keyBytes } from '../key.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import { hasCode, LeaseWriter, type WantedPairs } from './lease-writer.ts';
@@ -175,7 +175,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
         else this.#fail(conflictError(conflict));
         backoff.reset();
         for (const resolve of waiting.splice(0)) resolve();
-        await this.#waitUntilDue(revision, wake.signal);
+        await this.#waitUntilDue(revision, wake);
       } catch (error) {
         // The next attempt gets a new lease, so this is not a failure yet.
         if (hasCode(error, 'LeaseNotFound')) this.#waiting.unshift(...waiting.splice(0));
@@ -187,17 +187,34 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** Resolves when a key may have changed since `revision`, when it is time to verify, and when `signal` fires. */
-  async #waitUntilDue(revision: number | undefined, signal: AbortSignal): Promise<void> {
-    if (signal.aborted) return;
+  /** Resolves when a key may have changed since `revision`, when it is time to verify, and when `wake` fires. */
+  async #waitUntilDue(revision: number | undefined, wake: AbortController): Promise<void> {
+    if (wake.signal.aborted) return;
     const keys = [...this.wanted().keys()];
     const ownKeys = new Set(keys.map(keyBytes));
     const { watchPrefix, allowWriteOnly } = this.#policy;
     const waitForChange = async (key: string, start_revision: number, until: AbortSignal): Promise<void> => {
+      let wasInterrupted = false;
+      const options: WatchOptions = {
+        prefix: watchPrefix !== undefined,
+        start_revision,
+        signal: until,
+        // The store may have been restored during an interruption. A watch that has seen no keys cannot always tell, so
+        // they are compared as soon as it resumes.
+        history: {
+          record() {},
+          async findReset() {
+            wasInterrupted = true;
+            return undefined;
+          },
+        },
+        onCreated: () => {
+          if (wasInterrupted) wake.abort();
+        },
+      };
       try {
-        const options = { prefix: watchPrefix !== undefined, start_revision, signal: until };
         for await (const item of this.#client.watch(key, options)) {
-          // After a compaction or a restore, events may be missing.
+          // After a compaction, events may be missing.
           if (item.kind === 'compacted') return;
           if (item.kind === 'events' && item.events.some(({ kv }) => ownKeys.has(kv.key))) return;
         }
@@ -207,7 +224,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
       }
     };
     const watched = watchPrefix === undefined ? keys : [watchPrefix];
-    await within(signal, (until) =>
+    await within(wake.signal, (until) =>
       Promise.race([
         sleep(VERIFY_MS, until),
         ...(revision === undefined ? [] : watched.map((key) => waitForChange(key, revision + 1, until))),
