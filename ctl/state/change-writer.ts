@@ -3,11 +3,10 @@
  * Counts written and skipped keys.
  */
 import type { Client, RequestOp } from '../../client/index.ts';
-import { get } from '../../client/txn.ts';
+import { del, get, put, unchanged } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { BATCH_BYTES, Batches, OP_BYTES, type Sized } from './batches.ts';
-import { operation, unchanged } from './change-operations.ts';
 import type { Change } from './changes.ts';
 
 /** Limit on the skipped keys that are named. */
@@ -102,8 +101,8 @@ export class ChangeWriter {
   /** Returns the keys that have changed; none if all was written. Undefined if a lease no longer exists. */
   async #attempt(changes: readonly Change[]): Promise<Set<ByteString> | undefined> {
     const request = {
-      compare: changes.map(unchanged),
-      success: changes.flatMap((change) => [operation(change), ...this.#along(change)]),
+      compare: changes.map(({ key, before }) => unchanged({ key }, before?.mod_revision ?? 0)),
+      success: changes.flatMap((change) => [toOperation(change), ...this.#along(change)]),
       failure: changes.map(({ key }) => get({ key }, { keys_only: true })),
     };
     try {
@@ -137,4 +136,10 @@ export class ChangeWriter {
     this.leaseEnded += changes.length - left.length;
     return left;
   }
+}
+
+function toOperation({ key, before, after }: Change): RequestOp {
+  if (after === undefined) return del({ key });
+  const keepsLease = after.lease === undefined && before !== undefined;
+  return put({ key }, after.value, after.lease, { ignore_lease: keepsLease });
 }
