@@ -100,7 +100,7 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
     return JSON.stringify(await response.json());
   };
   await expect.poll(() => get('/v1/catalog/service/shop')).toContain('127.0.0.9');
-  expect(agent.log).toContain('invalid service record skipped');
+  await expect.poll(() => agent.log).toContain('invalid service record skipped');
 
   // The same mutations arrive over the watch.
   const live = fc.sample(fc.oneof(mutation('address'), mutation('instance')), 4 * MUTATIONS);
