@@ -1,17 +1,8 @@
 /** The model's store interface over a client. */
+import { del, get, put, unchanged, unchangedSince } from './txn.ts';
 import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../core/util/bytes.ts';
-import { defaults } from '../core/wire/binary.ts';
-import {
-  Compare,
-  CompareResult,
-  CompareTarget,
-  DeleteRangeRequest,
-  type KeyValue,
-  PutRequest,
-  RangeRequest,
-  type RequestOp,
-} from '../core/wire/messages.ts';
+import { type Compare, type KeyValue, type RequestOp } from '../core/wire/messages.ts';
 import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import { prefixRange } from './key.ts';
@@ -29,7 +20,7 @@ export class ClientStore implements Store {
   }
 
   async get(keys: readonly ByteString[], revision = 0): Promise<Lookup> {
-    const success = keys.map((key) => ({ request_range: { ...defaults(RangeRequest), key, revision } }));
+    const success = keys.map((key) => get({ key }, { revision }));
     const { header, responses } = await this.#client.txn({ success }, this.#call);
     const entries = responses.map(({ response_range }) => response_range?.kvs.map(toEntry)[0]);
     return { entries, revision: header?.revision ?? 0 };
@@ -60,17 +51,12 @@ export function toEntry({ key, value, create_revision, mod_revision }: KeyValue)
 }
 
 function toCompare({ key, isPrefix, operator, modRevision }: Condition): Compare {
-  return {
-    ...defaults(Compare),
-    ...(isPrefix ? prefixRange(fromByteString(key)) : { key }),
-    target: CompareTarget.values.MOD,
-    result: operator === 'equals' ? CompareResult.values.EQUAL : CompareResult.values.LESS,
-    mod_revision: modRevision,
-  };
+  const target = isPrefix ? prefixRange(fromByteString(key)) : { key };
+  return operator === 'equals' ? unchanged(target, modRevision) : unchangedSince(target, modRevision - 1);
 }
 
 function toOperation({ key, value, lease = 0n }: Write): RequestOp {
-  if (value === undefined) return { request_delete_range: { ...defaults(DeleteRangeRequest), key } };
-  const leasing = lease === 'keep' ? { ignore_lease: true } : { lease };
-  return { request_put: { ...defaults(PutRequest), key, value: fromByteString(value), ...leasing } };
+  if (value === undefined) return del({ key });
+  const bytes = fromByteString(value);
+  return lease === 'keep' ? put({ key }, bytes, 0n, { ignore_lease: true }) : put({ key }, bytes, lease);
 }

@@ -3,6 +3,7 @@
  * templates see, until the canary ends or a template rejects them.
  */
 
+import { get } from '../../client/txn.ts';
 import type { EtcdClient } from '../../client/api.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -17,8 +18,7 @@ import {
   toByteString,
   utf8ToByteString,
 } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { type KeyValue, RangeRequest } from '../../core/wire/messages.ts';
+import { type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
@@ -139,7 +139,7 @@ export class CanaryOverlay {
       const onDenied = (error: RosterError): number => this.#handleDenial(error);
       const options = { signal, tracker: this.#keys.tracker, source: this, onDenied };
       const ranges = recordRanges(this.#scopes);
-      const success = ranges.map((range) => ({ request_range: { ...defaults(RangeRequest), ...range } }));
+      const success = ranges.map((range) => get(range));
       const lists = await readConfirmed(options, async () => {
         const response = await this.#client.txn({ success }, { signal });
         const read = toLists(ranges, response);

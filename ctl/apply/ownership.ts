@@ -2,12 +2,11 @@
  * The records of `rosterctl apply`: what it last saw in each key that it manages. They are keys of the same store,
  * written in the same transaction as the key, so that they are right even after an interrupted run.
  */
+import { del, put } from '../../client/txn.ts';
 import { createHash } from 'node:crypto';
 import type { KeyValue, RequestOp } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { DeleteRangeRequest, PutRequest } from '../../core/wire/messages.ts';
 import { appliedStart, appliedText } from '../../model/releases/applied.ts';
 import type { Context } from '../context.ts';
 import { readPages } from '../../client/pages.ts';
@@ -47,8 +46,8 @@ export class Ownership {
   /** The operation that belongs into the transaction of `change`. */
   recorded({ key, after }: Change): RequestOp {
     const record = this.#keyOf(key);
-    if (after === undefined) return { request_delete_range: { ...defaults(DeleteRangeRequest), key: record } };
-    return { request_put: { ...defaults(PutRequest), key: record, value: content(hashOf(after.value), true) } };
+    if (after === undefined) return del({ key: record });
+    return put({ key: record }, content(hashOf(after.value), true));
   }
 
   /** The change of a record alone. Without a hash, the record is deleted. */

@@ -3,13 +3,13 @@
  * transactions of that size. When the target is far behind, several revisions are merged into one transaction:
  * intermediate states are skipped, but never mixed.
  */
+import { del, put } from '../../client/txn.ts';
 import type { Event, RequestOp, WatchItem } from '../../client/index.ts';
 import { tail } from '../../client/mirror/mirror.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { DeleteRangeRequest, EventType, PutRequest } from '../../core/wire/messages.ts';
+import { EventType } from '../../core/wire/messages.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError } from '../context.ts';
 import { Batches, OP_BYTES, type Sized } from '../state/batches.ts';
@@ -248,7 +248,7 @@ async function withLeases(
 
 /** A key whose lease has expired at the source gets no lease: its deletion follows. */
 function operation({ key, event }: Change, hasLease: boolean): RequestOp {
-  if (event.type === EventType.values.DELETE) return { request_delete_range: { ...defaults(DeleteRangeRequest), key } };
+  if (event.type === EventType.values.DELETE) return del({ key });
   const { value, lease } = event.kv!;
-  return { request_put: { ...defaults(PutRequest), key, value, lease: hasLease ? lease : 0n } };
+  return put({ key }, value, hasLease ? lease : 0n);
 }

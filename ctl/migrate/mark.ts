@@ -3,10 +3,11 @@
  * so that it is always correct. Every transaction compares it first, so that two migrations cannot write to the same
  * target.
  */
+
 import type { RequestOp } from '../../client/index.ts';
+import { del, get, put, unchanged } from '../../client/txn.ts';
 import { type ByteString, bytesEqual, fromByteString, toBase64 } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { Compare, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest } from '../../core/wire/messages.ts';
+import { Compare, CompareTarget } from '../../core/wire/messages.ts';
 import { objectOf } from '../../model/json.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError } from '../context.ts';
@@ -61,25 +62,20 @@ export class Mark {
   /** Runs `ops` and writes the record in one transaction, exactly once. `reason` replaces that of the migration. */
   async write(standing: Standing, ops: readonly RequestOp[] = [], reason?: string): Promise<void> {
     const value = Buffer.from(JSON.stringify({ ...standing, run: this.#run, written: ++this.#written }));
-    await this.#commit([...ops, { request_put: { ...defaults(PutRequest), key: this.#key, value } }], value, reason);
+    await this.#commit([...ops, put({ key: this.#key }, value)], value, reason);
     this.standing = standing;
   }
 
   async remove(): Promise<void> {
     const value = Buffer.alloc(0);
-    await this.#commit([{ request_delete_range: { ...defaults(DeleteRangeRequest), key: this.#key } }], value);
+    await this.#commit([del({ key: this.#key })], value);
     this.standing = undefined;
   }
 
   /** `value` is the new record; empty to delete it. */
   async #commit(success: RequestOp[], value: Uint8Array, reason?: string): Promise<void> {
-    const compare = {
-      ...defaults(Compare),
-      target: CompareTarget.values.MOD,
-      key: this.#key,
-      mod_revision: this.#modRevision,
-    };
-    const failure = [{ request_range: { ...defaults(RangeRequest), key: this.#key } }];
+    const compare = unchanged({ key: this.#key }, this.#modRevision);
+    const failure = [get({ key: this.#key })];
     const { client } = this.#side;
     const call = reason === undefined ? this.#side.call : { ...this.#side.call, reason };
     const answer = await patiently(call.signal, () => client.txn({ compare: [compare], success, failure }, call));

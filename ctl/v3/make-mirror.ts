@@ -2,6 +2,7 @@
  * make-mirror: copies a prefix to another cluster and keeps the copy up to date, each revision as one transaction if
  * the destination allows transactions of that size.
  */
+import { del, put } from '../../client/txn.ts';
 import type { Command } from 'commander';
 import { splitEndpoints } from '../../lib/flags/connection.ts';
 import type { Client, RequestOp } from '../../client/index.ts';
@@ -9,8 +10,7 @@ import { prefixRange } from '../../client/key.ts';
 import { readPages } from '../../client/pages.ts';
 import { rosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
-import { EventType, PutRequest } from '../../core/wire/messages.ts';
+import { EventType } from '../../core/wire/messages.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { onByDefault } from '../arguments.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -108,9 +108,7 @@ class Mirror {
       if (item.kind !== 'events') continue;
       await this.#apply(
         item.events.map(({ type, kv }) =>
-          type === EventType.values.PUT
-            ? this.#put(kv!.key, kv!.value)
-            : { request_delete_range: { key: this.#renamed(kv!.key), range_end: '', prev_kv: false } },
+          type === EventType.values.PUT ? this.#put(kv!.key, kv!.value) : del({ key: this.#renamed(kv!.key) }),
         ),
       );
     }
@@ -121,7 +119,7 @@ class Mirror {
   }
 
   #put(key: ByteString, value: Uint8Array): RequestOp {
-    return { request_put: { ...defaults(PutRequest), key: this.#renamed(key), value } };
+    return put({ key: this.#renamed(key) }, value);
   }
 
   /** Copies all pages of one revision, and returns it. */

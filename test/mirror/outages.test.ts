@@ -6,11 +6,9 @@ import { Client } from '../../client/client.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../support/roster.ts';
 import { type SlowLine, slowLine } from '../support/slow-line.ts';
-import { each, PASSWORD, READERS, type Readers, startReaders, summarize, USERS } from './readers.ts';
+import { each, PASSWORD, PROGRAM_READERS, READERS, type Readers, startReaders, summarize, USERS } from './readers.ts';
 
 const STALE_WITHIN_MS = 15_000;
-/** The application reports the others. */
-const PROGRAM_READERS = READERS.filter((name) => !['config', 'resolve', 'watch'].includes(name));
 
 describe('every long-running reader', () => {
   let cluster: RunningCluster;
@@ -51,7 +49,7 @@ describe('every long-running reader', () => {
     await cluster?.stop();
   });
 
-  it.each([
+  it.each<{ fault: string; cause: string; begin(): unknown; end(): unknown }>([
     {
       fault: 'is unreachable',
       cause: 'unreachable',

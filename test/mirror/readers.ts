@@ -13,10 +13,16 @@ import { rosterctlMain, rosterMain, startRoster } from '../support/roster.ts';
 /** Each has its own user, because the store throttles failed logins per user. */
 export const USERS = ['renderer', 'agent', 'archiver', 'migration', 'application'] as const;
 export const PASSWORD = 'secret';
-export const READERS = [
-  ...['renderer', 'catalog', 'overrides', 'consul-kv', 'consul-locks', 'archiver', 'migration'],
-  ...['config', 'resolve', 'watch'],
+export const PROGRAM_READERS = [
+  'renderer',
+  'catalog',
+  'overrides',
+  'consul-kv',
+  'consul-locks',
+  'archiver',
+  'migration',
 ];
+export const READERS = [...PROGRAM_READERS, 'config', 'resolve', 'watch'];
 
 export type Readers = Awaited<ReturnType<typeof startReaders>>;
 
@@ -38,55 +44,29 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
     archiver: await address(),
     migration: await address(),
   };
-  const start = (user: (typeof USERS)[number], ...args: string[]) =>
-    new Actor(process.execPath, args, hasAuth && user !== 'migration' ? { ETCDCTL_USER: `${user}:${PASSWORD}` } : {});
+  const start = (user: (typeof USERS)[number], main: string, line: string) => {
+    const env = hasAuth && user !== 'migration' ? { ETCDCTL_USER: `${user}:${PASSWORD}` } : {};
+    return new Actor(process.execPath, [main, ...line.trim().split(/\s+/)], env);
+  };
+  const migrate = `migrate --from ${endpoint} --to ${target.endpoint} --prefix /services/ --follow ${migrateFlags.join(' ')}`;
+  const login = hasAuth ? `--from-user migration:${PASSWORD}` : '';
   const programs = {
     renderer: start(
       'renderer',
       rosterMain,
-      'confd',
-      '--watch',
-      '--confdir',
-      folder,
-      '--node',
-      endpoint,
-      '--listen',
-      at.renderer,
+      `confd --watch --confdir ${folder} --node ${endpoint} --listen ${at.renderer}`,
     ),
     agent: start(
       'agent',
-      ...[
-        rosterMain,
-        'registrator',
-        '--endpoints',
-        endpoint,
-        '--no-docker',
-        '--api',
-        at.agent,
-        '--consul-kv',
-        '/services',
-      ],
+      rosterMain,
+      `registrator --endpoints ${endpoint} --no-docker --api ${at.agent} --consul-kv /services`,
     ),
     archiver: start(
       'archiver',
-      ...[
-        rosterctlMain,
-        '--endpoints',
-        endpoint,
-        'backup',
-        backups,
-        '--every',
-        '1d',
-        '--archive',
-        '--listen',
-        at.archiver,
-      ],
+      rosterctlMain,
+      `--endpoints ${endpoint} backup ${backups} --every 1d --archive --listen ${at.archiver}`,
     ),
-    migration: start(
-      'migration',
-      ...[rosterctlMain, 'migrate', '--from', endpoint, '--to', target.endpoint, '--prefix', '/services/', '--follow'],
-      ...['--listen', at.migration, ...migrateFlags, ...(hasAuth ? ['--from-user', `migration:${PASSWORD}`] : [])],
-    ),
+    migration: start('migration', rosterctlMain, `${migrate} --listen ${at.migration} ${login}`),
   };
   let migrationOutput = '';
   programs.migration.child.stdout!.on('data', (text) => {
