@@ -26,10 +26,10 @@ export type {
   TxnResponse,
 } from '../core/wire/messages.ts';
 export { CompareResult, CompareTarget, EventType, FilterType, SortOrder, SortTarget } from '../core/wire/messages.ts';
+export type { ConfigTree } from '../model/config/tree.ts';
 export type * from './api.ts';
 export { Client, type ClientOptions } from './client.ts';
 export type { Config, ConfigOptions } from './config/config.ts';
-export type { ConfigTree } from '../model/config/tree.ts';
 export type { StandardSchema } from './config/standard-schema.ts';
 export { readPasswordFile, readTlsFiles } from './credential-files.ts';
 export type { InstanceDetails, RegisterOptions, Registration } from './discovery/registration.ts';

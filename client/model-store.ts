@@ -1,12 +1,13 @@
 /** The model's store interface over a client. */
-import { del, get, put, unchanged, unchangedSince } from './txn.ts';
+
 import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../core/util/bytes.ts';
-import { type Compare, type KeyValue, type RequestOp } from '../core/wire/messages.ts';
+import type { Compare, KeyValue, RequestOp } from '../core/wire/messages.ts';
 import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import { prefixRange } from './key.ts';
 import { readPages } from './pages.ts';
+import { del, get, put, unchanged, unchangedSince } from './txn.ts';
 
 type Client = Pick<EtcdClient, 'range' | 'txn'>;
 

@@ -1,7 +1,8 @@
 /** Where Roster's programs keep their records, and report about services, programs and files. */
-import { FAILURES_PREFIX } from './services/failure.ts';
+
 import { PROGRAMS_PREFIX } from './releases/report.ts';
 import { PUBLISHED_PREFIX } from './renderer-report.ts';
+import { FAILURES_PREFIX } from './services/failure.ts';
 import { OVERRIDES_PREFIX } from './services/override.ts';
 import { READS_PREFIX } from './services/reads.ts';
 

@@ -4,6 +4,6 @@
  */
 export { beyond, version3 } from '../ctl/catalogue.ts';
 export { Context } from '../ctl/context.ts';
+export { fullProgram } from '../ctl/program.ts';
 export { completion } from '../ctl/shell/completion.ts';
 export { completionScript, SHELLS } from '../ctl/shell/completion-scripts.ts';
-export { fullProgram } from '../ctl/program.ts';

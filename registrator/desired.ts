@@ -3,8 +3,8 @@
  * command). Resolves conflicts between services with equal names and ids, and applies what operators have decided.
  */
 
-import type { HostCheck } from '../model/services/instance.ts';
 import type { Logger } from '../lib/host/log.ts';
+import type { HostCheck } from '../model/services/instance.ts';
 import type { Override } from '../model/services/override.ts';
 import { HostState } from './health/host-state.ts';
 import type { WithdrawalGuard } from './health/withdrawal-guard.ts';

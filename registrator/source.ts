@@ -4,8 +4,8 @@
  * agent's job.
  */
 
-import type { HostCheck } from '../model/services/instance.ts';
 import type { Logger } from '../lib/host/log.ts';
+import type { HostCheck } from '../model/services/instance.ts';
 import type { CheckContext } from './health/definition.ts';
 import type { Service } from './service.ts';
 

@@ -1,7 +1,7 @@
 /** Checks a configuration against the application's schema, and words the error, which may be written to the store. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import type { Layer } from '../live/snapshot-file.ts';
 import { mergeLayers } from '../../model/config/layers.ts';
+import type { Layer } from '../live/snapshot-file.ts';
 import { validateTree } from './list-inference.ts';
 import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 

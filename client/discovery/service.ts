@@ -5,6 +5,7 @@ import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { within } from '../../lib/host/wait.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { mergeRecords } from '../../model/services/catalog.ts';
+import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../model/services/layout.ts';
 import { namesCheck, wrong } from '../call-options.ts';
 import { prefixRange } from '../key.ts';
@@ -14,7 +15,6 @@ import type { Snapshot } from '../live/snapshot-file.ts';
 import { mirror } from '../mirror/mirror.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
 import { textOf } from '../text/entry.ts';
-import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import { type KnownInstance, VanishGuard } from './vanish-guard.ts';
 
 const KEEP_MS = 60_000;

@@ -3,11 +3,11 @@
  * the byte-level client (../client.ts).
  */
 import type { KeyValue } from '../../core/wire/messages.ts';
+import type { ConfigTree } from '../../model/config/tree.ts';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../api.ts';
 import { CALL_NAMES, namesCheck, wrong } from '../call-options.ts';
 import { Client, type ClientOptions } from '../client.ts';
 import { Config, type ConfigOptions } from '../config/config.ts';
-import type { ConfigTree } from '../../model/config/tree.ts';
 import type { RegisterOptions, Registration } from '../discovery/registration.ts';
 import type { ResolveOptions, Service } from '../discovery/service.ts';
 import { keyBytes } from '../key.ts';

@@ -18,8 +18,8 @@ import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/
 import { type Event, EventType } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { isReport } from '../../model/prefixes.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
+import { isReport } from '../../model/prefixes.ts';
 import { Activity } from './activity.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';

@@ -3,13 +3,13 @@
  * templates see, until the canary ends or a template rejects them.
  */
 
-import { get } from '../../client/txn.ts';
 import type { EtcdClient } from '../../client/api.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RETRY_MIN_MS, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
 import { ClientStore } from '../../client/model-store.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { get } from '../../client/txn.ts';
 import type { RosterError } from '../../core/errors.ts';
 import {
   type ByteString,
@@ -18,7 +18,7 @@ import {
   toByteString,
   utf8ToByteString,
 } from '../../core/util/bytes.ts';
-import { type KeyValue } from '../../core/wire/messages.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import { valueText } from '../../lib/text/byte-text.ts';

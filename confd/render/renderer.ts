@@ -2,10 +2,11 @@
  * The renderer: keeps the targets of all resources in one confd folder up to date with one source of keys. Reloads
  * changed definitions and compares the targets with the disk at every interval.
  */
-import type { Freshness } from '../../client/mirror/freshness.ts';
-import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
+
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import type { Freshness } from '../../client/mirror/freshness.ts';
+import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { collectOrphans } from '../../lib/host/orphans.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';

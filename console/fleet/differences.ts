@@ -1,7 +1,7 @@
 /** What a change did to its value, in as few words as possible. Values are read when somebody first asks. */
 import { signal } from '@preact/signals';
 import type { InvalidRecord } from '../../model/invalid-record.ts';
-import { type Override, OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { type Change, valuesOf } from './changes.ts';
 import type { ValueDifference } from './compare-values.ts';

@@ -1,8 +1,8 @@
 /** What agents report beside the services (`model/`): why instances fail, and which keys services read. */
 
 import { computed } from '@preact/signals';
-import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { isString, objectOf } from '../../model/json.ts';
+import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import { type Bytes, fromText, toText } from '../store/bytes.ts';
 import { Mirror } from '../store/mirror.ts';

@@ -1,8 +1,8 @@
 /** The release state and the subscribers of every configuration, kept current by watches. */
 import { computed } from '@preact/signals';
-import type { ReleaseStatus } from '../../model/releases/reader.ts';
 import { canaryKey, configurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
+import type { ReleaseStatus } from '../../model/releases/reader.ts';
 import { PROGRAMS_PREFIX } from '../../model/releases/report.ts';
 import { parseState, type ReleasedState, type ReleaseState } from '../../model/releases/state.ts';
 import {

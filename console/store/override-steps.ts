@@ -1,6 +1,6 @@
 /** Changes what operators have decided for single instances. */
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { type Override, OVERRIDES_PREFIX, readOverride, writeOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, readOverride, writeOverride } from '../../model/services/override.ts';
 import { type Bytes, fromText } from './bytes.ts';
 import { type Commands, deleteCommands, saveCommands } from './commands.ts';
 import { mirror, readEffectiveOverride } from './overrides.ts';

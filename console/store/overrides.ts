@@ -1,6 +1,6 @@
 /** What operators have decided for single instances. The registrator follows these keys, wherever the instance runs. */
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { type Override, OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { type Bytes, toLossyText } from './bytes.ts';
 import { Mirror } from './mirror.ts';
 import { shared } from './shared.ts';

@@ -10,6 +10,7 @@ import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
 import { unsupported } from '../output/print.ts';
 import { AT_HELP, revisionFor } from '../past/at.ts';
+import { pairsOf, releaseAt } from '../releases/releases.ts';
 import { changeJson, changeLines, signOf } from '../state/change-text.ts';
 import { changesBetween, type Step, type Wanted } from '../state/changes.ts';
 import { explainedPages } from '../state/past-pages.ts';
@@ -18,7 +19,6 @@ import { textPrefix } from '../v3/key-range.ts';
 import { integer } from '../v3/numbers.ts';
 import { diffRevisions } from './diff-revisions.ts';
 import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
-import { pairsOf, releaseAt } from '../releases/releases.ts';
 
 interface DiffFlags extends FolderFlags {
   rev1: number;

@@ -2,14 +2,15 @@
  * The records of `rosterctl apply`: what it last saw in each key that it manages. They are keys of the same store,
  * written in the same transaction as the key, so that they are right even after an interrupted run.
  */
-import { del, put } from '../../client/txn.ts';
+
 import { createHash } from 'node:crypto';
 import type { KeyValue, RequestOp } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
+import { del, put } from '../../client/txn.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { appliedStart, appliedText } from '../../model/releases/applied.ts';
 import type { Context } from '../context.ts';
-import { readPages } from '../../client/pages.ts';
 import type { Change } from '../state/changes.ts';
 
 export interface Owned {

@@ -3,26 +3,26 @@
  * `client.config` of the client library.
  */
 import type { Command } from 'commander';
-import { isOption } from '../../model/config/layers.ts';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
+import { isOption } from '../../model/config/layers.ts';
 import { type Directory, findNode, listValues, setValue, splitKey } from '../../model/config/tree.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
-import { readPages } from '../../client/pages.ts';
 import { fieldLine, quotedLine } from '../output/fields.ts';
 import { printListing } from '../output/print.ts';
 import { valueJson } from '../output/text.ts';
 import { AT_TEXT, revisionFor } from '../past/at.ts';
+import { addPublishCommand } from '../releases/publish-command.ts';
+import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
+import { addStatusCommand } from '../releases/status.ts';
+import { addSchemaCommand } from '../schema/schema.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';
-import { addPublishCommand } from '../releases/publish-command.ts';
-import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
-import { addSchemaCommand } from '../schema/schema.ts';
 import { addSealCommand } from './seal.ts';
-import { addStatusCommand } from '../releases/status.ts';
 
 interface Option {
   /** The key without the prefix of its layer. */

@@ -3,11 +3,11 @@
  * agents and renderers (`model/`), so it works with any etcd.
  */
 import type { Command } from 'commander';
-import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
 import { PUBLISHED_PREFIX, publishingNode, readPublished } from '../../model/renderer-report.ts';
+import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { unsupported } from '../output/print.ts';
 import { readRecords } from '../keys/read-records.ts';
+import { unsupported } from '../output/print.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {

@@ -1,6 +1,7 @@
 /** du: how many keys and bytes are below a prefix. */
 import type { Command } from 'commander';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -11,7 +12,6 @@ import { humanBytes, keyJson } from '../output/text.ts';
 import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { integer } from '../v3/numbers.ts';
 import { folderOf } from './children.ts';
-import { readPages } from '../../client/pages.ts';
 
 const PREVIEW_CHARACTERS = 60;
 

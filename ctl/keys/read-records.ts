@@ -1,9 +1,9 @@
 /** Reads the records that agents, renderers and applications keep under a prefix. Anybody may have written them. */
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Context } from '../context.ts';
 import { shownKey } from '../state/change-text.ts';
-import { readPages } from '../../client/pages.ts';
 
 /** `read` returns undefined for an invalid record, which is skipped with a warning. */
 export async function readRecords<T>(

@@ -3,9 +3,10 @@
  * transactions of that size. When the target is far behind, several revisions are merged into one transaction:
  * intermediate states are skipped, but never mixed.
  */
-import { del, put } from '../../client/txn.ts';
+
 import type { Event, RequestOp, WatchItem } from '../../client/index.ts';
 import { tail } from '../../client/mirror/mirror.ts';
+import { del, put } from '../../client/txn.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';

@@ -7,7 +7,6 @@
 import type { RequestOp } from '../../client/index.ts';
 import { del, get, put, unchanged } from '../../client/txn.ts';
 import { type ByteString, bytesEqual, fromByteString, toBase64 } from '../../core/util/bytes.ts';
-import { Compare, CompareTarget } from '../../core/wire/messages.ts';
 import { objectOf } from '../../model/json.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError } from '../context.ts';

@@ -4,15 +4,15 @@
  */
 import type { Command } from 'commander';
 import type { Client, KeyValue } from '../../client/index.ts';
+import type { KeyRange } from '../../client/key.ts';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { splitEndpoints } from '../../lib/flags/connection.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readCredentials, readTls } from '../credentials.ts';
-import type { KeyRange } from '../../client/key.ts';
-import { readPages } from '../../client/pages.ts';
 import { textPrefix } from '../v3/key-range.ts';
 import { patiently } from './patience.ts';
 

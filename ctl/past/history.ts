@@ -2,16 +2,16 @@
 import type { Command } from 'commander';
 import { keepsNoHistory } from '../../client/history/authors.ts';
 import { type PastChange, pastChanges } from '../../client/history/past-changes.ts';
+import type { KeyRange } from '../../client/key.ts';
 import { prefixRange } from '../../client/key.ts';
 import { toBase64 } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
-import { printReleases } from '../releases/history.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { takesBytes } from '../input.ts';
-import type { KeyRange } from '../../client/key.ts';
 import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
+import { printReleases } from '../releases/history.ts';
 import { compactRevisionOf } from '../state/past-pages.ts';
 import { widthOf } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';

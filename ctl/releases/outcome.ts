@@ -3,12 +3,12 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import type { CanarySelection } from '../../model/releases/canary.ts';
 import type { Change, Plan } from '../../model/releases/plan.ts';
+import { showConflicts } from '../apply/conflicts.ts';
 import type { Context } from '../context.ts';
 import { keyJson } from '../output/text.ts';
 import { changeJson, changeLines, shownKey } from '../state/change-text.ts';
-import { DIFFERS, plural, widthOf } from '../state/plan.ts';
-import { showConflicts } from '../apply/conflicts.ts';
 import type { Change as PairChange } from '../state/changes.ts';
+import { DIFFERS, plural, widthOf } from '../state/plan.ts';
 import { toPair } from './releases.ts';
 
 export interface PrintFlags {

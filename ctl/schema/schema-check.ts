@@ -2,6 +2,7 @@
 import { createContext, Script } from 'node:vm';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../lib/formats/schema/refusal.ts';
@@ -15,7 +16,6 @@ import {
 } from '../../model/schemas/schema.ts';
 import { CommandError, type Context } from '../context.ts';
 import { schemaHint } from '../hints.ts';
-import { readPages } from '../../client/pages.ts';
 import { shownKey } from '../state/change-text.ts';
 import type { Change } from '../state/changes.ts';
 import { plural } from '../state/plan.ts';

@@ -1,6 +1,7 @@
 /** config schema: sets, shows and deletes the JSON Schema of a prefix. */
 import type { Command } from 'commander';
 import { prefixRange } from '../../client/key.ts';
+import { readPages } from '../../client/pages.ts';
 import { type ByteString, bytesEqual, fromByteString } from '../../core/util/bytes.ts';
 import type { Schema } from '../../lib/formats/schema/schema.ts';
 import { findSchemaPrefix, formatSchemaKey, validateSchemaPrefix } from '../../model/schemas/schema.ts';
@@ -8,7 +9,6 @@ import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
-import { readPages } from '../../client/pages.ts';
 import { unsupported } from '../output/print.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { shownKey } from '../state/change-text.ts';

@@ -5,10 +5,10 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
 import type { KeyValue } from '../../client/index.ts';
+import { readPages } from '../../client/pages.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context.ts';
 import { takesBytes } from '../input.ts';
-import { readPages } from '../../client/pages.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { textPrefix } from '../v3/key-range.ts';

@@ -1,9 +1,10 @@
 /** Reads a range at an older revision. If that is not available, the error says which revisions are. */
+
+import type { KeyRange } from '../../client/key.ts';
+import { type RangePage, readPages } from '../../client/pages.ts';
 import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import type { KeyRange } from '../../client/key.ts';
-import { type RangePage, readPages } from '../../client/pages.ts';
 
 /** `now` is the current revision. */
 export async function* explainedPages(

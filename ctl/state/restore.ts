@@ -4,10 +4,10 @@
  */
 import type { Command } from 'commander';
 import type { KeyValue } from '../../client/index.ts';
+import type { KeyRange } from '../../client/key.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
-import type { KeyRange } from '../../client/key.ts';
 import { unsupported } from '../output/print.ts';
 import { AT_HELP, revisionFor } from '../past/at.ts';
 import { textPrefix } from '../v3/key-range.ts';

@@ -2,15 +2,16 @@
  * make-mirror: copies a prefix to another cluster and keeps the copy up to date, each revision as one transaction if
  * the destination allows transactions of that size.
  */
-import { del, put } from '../../client/txn.ts';
+
 import type { Command } from 'commander';
-import { splitEndpoints } from '../../lib/flags/connection.ts';
 import type { Client, RequestOp } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { readPages } from '../../client/pages.ts';
+import { del, put } from '../../client/txn.ts';
 import { rosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';
+import { splitEndpoints } from '../../lib/flags/connection.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { onByDefault } from '../arguments.ts';
 import { CommandError, type Context, Exit } from '../context.ts';

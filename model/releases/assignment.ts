@@ -2,8 +2,8 @@
 import type { ByteText } from '../byte-text.ts';
 import type { Store } from '../store.ts';
 import { type Instance, isCanary } from './canary.ts';
-import { parseRelease } from './release.ts';
 import { releaseKey } from './key-layout.ts';
+import { parseRelease } from './release.ts';
 import type { Rejection } from './report.ts';
 import { getStableRelease, type ReleaseState } from './state.ts';
 import { decodeValues, type Values } from './values.ts';

@@ -8,10 +8,10 @@ import type { Condition, Store, Transaction, Write } from '../store.ts';
 import { recordOwnership } from './applied.ts';
 import type { CanarySelection } from './canary.ts';
 import { ReleaseError } from './errors.ts';
+import { canaryKey, configurationKey, listAncestors, releaseKey } from './key-layout.ts';
 import { type Change, getCurrentValues } from './plan.ts';
 import type { Configuration, StoredState } from './reader.ts';
 import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
-import { canaryKey, configurationKey, listAncestors, releaseKey } from './key-layout.ts';
 import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
 import { encodeValues } from './values.ts';
 

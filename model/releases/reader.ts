@@ -2,9 +2,9 @@
 import type { ByteText } from '../byte-text.ts';
 import type { Entry, Store } from '../store.ts';
 import { ReleaseError } from './errors.ts';
-import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
 import { canaryKey, configurationKey, listAncestors, listPrefixes, releaseKey } from './key-layout.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
+import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
 import { getNextRelease, parseState, type ReleaseState } from './state.ts';
 import {
   type InstanceReport,

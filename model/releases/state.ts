@@ -4,8 +4,8 @@
  *     unreleased --publish--> stable --start canary--> canary --promote or abort--> stable
  */
 import type { ByteText } from '../byte-text.ts';
-import { type CanaryRecord, type ConfigurationRecord, parseCanary, parseConfiguration } from './release.ts';
 import { canaryKey, configurationKey } from './key-layout.ts';
+import { type CanaryRecord, type ConfigurationRecord, parseCanary, parseConfiguration } from './release.ts';
 
 export interface UnreleasedState {
   readonly kind: 'unreleased';

@@ -3,8 +3,6 @@
  * it was.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { InvalidRecord } from '../../model/invalid-record.ts';
-import type { Instance } from '../../model/services/instance.ts';
 import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -13,11 +11,13 @@ import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { readInstance } from '../../model/services/layout.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
-import { dnsLabel } from '../write/layouts.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import type { Instance } from '../../model/services/instance.ts';
+import { readInstance } from '../../model/services/layout.ts';
 import { addressHex } from '../dns/address-hex.ts';
+import { dnsLabel } from '../write/layouts.ts';
 
 /** A service with the revisions of the store that created and last changed its key. */
 export interface Listed extends Instance {

@@ -12,9 +12,9 @@ import { isIPv4 } from 'node:net';
 import type { Question } from 'dns-packet';
 import { isUsable } from '../../model/services/catalog.ts';
 import { type Instance, PROTOCOLS } from '../../model/services/instance.ts';
+import type { Catalog } from '../catalog/catalog.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { reverseHex } from './address-hex.ts';
-import type { Catalog } from '../catalog/catalog.ts';
 import { encodeRecord, RecordCache, TTL_SECONDS } from './records.ts';
 
 export type Rcode = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL';

@@ -3,7 +3,7 @@
  */
 import { isIPv6 } from 'node:net';
 import type { ContainerInspect } from '../../lib/host/docker/engine.ts';
-import { type Protocol, PROTOCOLS } from '../../model/services/instance.ts';
+import { PROTOCOLS, type Protocol } from '../../model/services/instance.ts';
 import type { Place, Reach } from '../address/rules.ts';
 import { namedPorts } from '../metadata/settings.ts';
 

@@ -12,7 +12,7 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { type Override, OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import type { RunningAgent } from '../agent.ts';
 
 /** Delay before the overrides are read again after the store has denied the permission. */

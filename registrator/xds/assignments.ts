@@ -2,8 +2,9 @@
  * The endpoints of the services that clients ask for, encoded. They follow the copy of all services, and stay as they were
  * while the store is away.
  */
-import type { Instance } from '../../model/services/instance.ts';
+
 import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import type { Catalog } from '../catalog/catalog.ts';
 import { localities } from './localities.ts';
 import type { Any } from './messages.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
 import { isOption, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
 
 describe('the layers of a configuration', () => {
   const merge = (...layers: Record<string, string>[]) =>

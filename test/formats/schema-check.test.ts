@@ -5,7 +5,7 @@ import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { brokenRule } from '../../lib/formats/schema/check.ts';
 import { refusalText, refusingPrefix } from '../../lib/formats/schema/refusal.ts';
 import { Schema } from '../../lib/formats/schema/schema.ts';
-import { KEY_SYNTAX, findSchemaPrefix } from '../../model/schemas/schema.ts';
+import { findSchemaPrefix, KEY_SYNTAX } from '../../model/schemas/schema.ts';
 import { runs } from '../support/tier.ts';
 
 const SECRET = 'sealed(k1.wiulkiYPWtzf6J4GLWMlOqf2TlifTwTt9pARhLQl_-vyCw)';

@@ -9,15 +9,15 @@ import { rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 import { DEPTH_MAX } from '../../lib/formats/depth.ts';
+import { mountGateway } from '../../server/api/gateway/gateway.ts';
+import { kvApp } from '../../server/api/kv/app.ts';
+import { ReadBudget } from '../../server/api/rpc/read-budget.ts';
 import { configApp } from '../../server/api/spring/app.ts';
 import { writeJson, writeYaml } from '../../server/api/spring/documents.ts';
 import { PLACEHOLDERS_MAX } from '../../server/api/spring/placeholders.ts';
 import { buildTree, CONTAINERS_MAX } from '../../server/api/spring/properties.ts';
 import { KEYS_MAX } from '../../server/api/spring/sources.ts';
 import { type Work, WorkQueue } from '../../server/api/spring/work-queue.ts';
-import { mountGateway } from '../../server/api/gateway/gateway.ts';
-import { kvApp } from '../../server/api/kv/app.ts';
-import { ReadBudget } from '../../server/api/rpc/read-budget.ts';
 import { mountV2, type V2Options } from '../../server/api/v2/mount.ts';
 import { Rig } from '../rpc/rig.ts';
 

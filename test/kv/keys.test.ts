@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type * as m from '../../core/wire/messages.ts';
-import { pathOf } from '../../server/api/kv/target.ts';
 import { DISCARDED_BYTES_MAX } from '../../server/api/http/request-body.ts';
+import { pathOf } from '../../server/api/kv/target.ts';
 import { TestMember } from '../auth/member.ts';
 import { type Asked, send } from './http-requests.ts';
 

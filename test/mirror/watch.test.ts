@@ -5,8 +5,8 @@ import { connect as connectHttp2, createServer, type ServerHttp2Stream } from 'n
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect as connectBrowser } from '../../client/browser/index.ts';
 import type { WatchItem, WatchOptions } from '../../client/api.ts';
+import { connect as connectBrowser } from '../../client/browser/index.ts';
 import { Client } from '../../client/client.ts';
 import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';

@@ -3,7 +3,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { isCanary, selectCanaries } from '../../model/releases/canary.ts';
+import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
 import { findDrift, type Plan, planChanges } from '../../model/releases/plan.ts';
+import { RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import {
   type Publication,
   prepareAbort,
@@ -14,8 +16,6 @@ import {
 } from '../../model/releases/publication.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import type { ReleaseRecord } from '../../model/releases/release.ts';
-import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
-import { RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { getNextRelease, parseState } from '../../model/releases/state.ts';
 import { decodeValues, encodeValues } from '../../model/releases/values.ts';
 import { sha256 } from '../../model/sha256.ts';

@@ -2,8 +2,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { type Change, changesByPeople, changesState, isRelease } from '../../fleet/changes.ts';
 import { type Difference, differenceOf } from '../../fleet/differences.ts';
 import { quorum } from '../../fleet/members.ts';

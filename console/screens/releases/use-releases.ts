@@ -1,9 +1,9 @@
 /** Loads what the screen shows of one configuration, and loads it again when its records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { ReleaseStatus } from '../../../model/releases/reader.ts';
 import type { ReleaseRecord } from '../../../model/releases/release.ts';
-import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
 import { configurationsMirror } from '../../releases/configurations.ts';
 import { type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';

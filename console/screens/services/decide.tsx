@@ -1,7 +1,7 @@
 /** Takes instances out of use and back into it, and changes their weight. Asks why, for others who see it later. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type Override, OVERRIDE_WEIGHT_MAX, type OverrideState } from '../../../model/services/override.ts';
+import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import type { Instance } from '../../fleet/instance.ts';
 import { Confirm } from '../../parts/confirm.tsx';
 import { planOverride, stepCommands, take } from '../../store/override-steps.ts';

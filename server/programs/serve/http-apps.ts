@@ -2,8 +2,6 @@
 import type { Hono } from 'hono';
 import { getPath } from 'hono/utils/url';
 import type { Method } from '../../../lib/grpc/call/service.ts';
-import { configApp } from '../../api/spring/app.ts';
-import { CONFIG_PATHS } from '../../api/spring/openapi.ts';
 import { mountGateway } from '../../api/gateway/gateway.ts';
 import { currentPath } from '../../api/gateway/old-prefix.ts';
 import { type AccessControl, accessControl, refuseCommonNames } from '../../api/http/access-control.ts';
@@ -15,6 +13,8 @@ import type { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import type { Metrics } from '../../api/monitoring/metrics.ts';
 import { mountProbes } from '../../api/monitoring/probes.ts';
 import type { RpcContext } from '../../api/rpc/context.ts';
+import { configApp } from '../../api/spring/app.ts';
+import { CONFIG_PATHS } from '../../api/spring/openapi.ts';
 import { mountV2, type V2Options } from '../../api/v2/mount.ts';
 import { versions } from '../../config/version.ts';
 import type { ClusterState } from '../../console/cluster.ts';

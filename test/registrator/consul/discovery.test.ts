@@ -1,7 +1,7 @@
 import { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { discoveryRoutes } from '../../../registrator/consul/discovery.ts';
 import type { Catalog } from '../../../registrator/catalog/catalog.ts';
+import { discoveryRoutes } from '../../../registrator/consul/discovery.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 
 describe("the discovery part of Consul's API", () => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { Indexes } from '../../../registrator/consul/indexes.ts';
 import type { Catalog, CatalogListener, Listed } from '../../../registrator/catalog/catalog.ts';
+import { Indexes } from '../../../registrator/consul/indexes.ts';
 
 it('wakes readers after the store was restored from a backup with lower revisions', async () => {
   let change: CatalogListener = () => {};

@@ -2,7 +2,7 @@
 import type { WatchItem } from '../../../client/api.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
-import { ResponseHeader, EventType, type KeyValue } from '../../../core/wire/messages.ts';
+import { EventType, type KeyValue, ResponseHeader } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 
