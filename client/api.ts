@@ -88,6 +88,8 @@ export interface WatchHistory {
 export interface KeepLeaseOptions extends CallOptions {
   /** Called with the reason whenever no endpoint could be reached for the renewals. They go on until the lease is lost. */
   onUnreachable?: (error: RosterError) => void;
+  /** Called at the first renewal after any interruption. The store may have been restored, with the lease but not all its keys. */
+  onResumed?: () => void;
 }
 
 /** A lease that is renewed until it is closed, revoked or lost. */

@@ -150,7 +150,7 @@ export class Client extends KeyCalls {
       sentAt = this.#leases.nowMs();
     });
     this.#refuseWhenClosed();
-    return this.#leases.keep(granted.ID, granted.TTL, sentAt, options?.onUnreachable);
+    return this.#leases.keep(granted.ID, granted.TTL, sentAt, options);
   }
 
   /** Grants a lease that the caller must renew. With `id` 0, the server chooses an id. */

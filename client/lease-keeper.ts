@@ -3,7 +3,7 @@
  * lease as lost when the server says so, or before the server can have ended it. The time counts from when the last
  * answered renewal was sent, because the server counts from when it arrived.
  */
-import { GrpcStatus, otherError, type RosterError, rosterError } from '../core/errors.ts';
+import { GrpcStatus, otherError, rosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../core/wire/messages.ts';
 import { SleepAwareClock } from '../lib/host/sleep-aware-clock.ts';
@@ -24,11 +24,13 @@ const CHECK_MS = 250;
 const MARGIN_MS_MIN = 50;
 const MARGIN_SHARE = 0.01;
 
+export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed'>;
+
 /** A lease with the keeper's own data. Times are those of the keeper's clock. */
 class Lease implements KeptLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  readonly onUnreachable: KeepLeaseOptions['onUnreachable'];
+  readonly hooks: LeaseHooks;
   readonly #keeper: LeaseKeeper;
   readonly #lost = new AbortController();
   /** The server cannot have ended the lease before this time. */
@@ -36,17 +38,12 @@ class Lease implements KeptLease {
   renewAt = 0;
   /** Closed or revoked by its holder, who has not lost it therefore. */
   isGivenUp = false;
+  isInterrupted = false;
   /** When the oldest unanswered renewal on the current stream was sent. */
   unansweredSince: number | undefined;
 
-  constructor(
-    keeper: LeaseKeeper,
-    id: bigint,
-    ttlSeconds: number,
-    sentAt: number,
-    onUnreachable: KeepLeaseOptions['onUnreachable'],
-  ) {
-    this.onUnreachable = onUnreachable;
+  constructor(keeper: LeaseKeeper, id: bigint, ttlSeconds: number, sentAt: number, hooks: LeaseHooks) {
+    this.hooks = hooks;
     this.#keeper = keeper;
     this.id = id;
     this.ttlSeconds = ttlSeconds;
@@ -106,9 +103,11 @@ export class LeaseKeeper {
       {
         opened: () => this.#opened(),
         message: (response) => this.#answered(response),
-        broken: (_error: RosterError) => {},
+        broken: () => {
+          for (const lease of this.#leases.values()) lease.isInterrupted = true;
+        },
         unreachable: (error) => {
-          for (const lease of [...this.#leases.values()]) lease.onUnreachable?.(error);
+          for (const lease of [...this.#leases.values()]) lease.hooks.onUnreachable?.(error);
         },
       },
       {},
@@ -127,13 +126,8 @@ export class LeaseKeeper {
   }
 
   /** Renews a lease that was granted in response to a request sent at `sentAt`. */
-  keep(
-    id: bigint,
-    ttlSeconds: number,
-    sentAt = this.nowMs(),
-    onUnreachable?: KeepLeaseOptions['onUnreachable'],
-  ): KeptLease {
-    const lease = new Lease(this, id, ttlSeconds, sentAt, onUnreachable);
+  keep(id: bigint, ttlSeconds: number, sentAt = this.nowMs(), hooks: LeaseHooks = {}): KeptLease {
+    const lease = new Lease(this, id, ttlSeconds, sentAt, hooks);
     this.#leases.set(id, lease);
     this.#stream.start();
     this.#tickIn(0);
@@ -178,6 +172,9 @@ export class LeaseKeeper {
     if (lease.unansweredSince === undefined) return;
     lease.extend(lease.unansweredSince, response.TTL);
     lease.unansweredSince = undefined;
+    if (!lease.isInterrupted) return;
+    lease.isInterrupted = false;
+    lease.hooks.onResumed?.();
   }
 
   /** Checks all leases, and schedules the next check. */

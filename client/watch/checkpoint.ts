@@ -20,6 +20,9 @@ export const COMPARED_KEYS_MAX = 256;
 const COMPARED_BYTES_MAX = 256 * 1024;
 const HASHED_BYTES_MAX = 16 * 1024;
 
+/** No reader misses this many revisions. `snapshot restore --bump-revision` is documented with ten times as many. */
+const BUMPED_REVISIONS_MIN = 100_000_000;
+
 interface Fingerprint {
   readonly revision: number;
   readonly lease: bigint;
@@ -107,8 +110,8 @@ export class Checkpoint implements WatchHistory {
     } catch (error) {
       if (!(error instanceof RosterError) || !(error.code === 'FutureRev' || error.code === 'Compacted')) throw error;
       // Compacted history cannot be compared. The server then cancels the watch unless it can resume without a gap.
-      isIntact = error.code === 'Compacted';
-      await read({ key: this.range.key, count_only: true });
+      const current = (await read({ key: this.range.key, count_only: true })).header?.revision ?? 0;
+      isIntact = error.code === 'Compacted' && current - this.#revision < BUMPED_REVISIONS_MIN;
     }
     const isSameCluster = this.#clusterId === 0n || this.#clusterId === header?.cluster_id;
     return isIntact && isSameCluster ? undefined : (header?.revision ?? 1);

@@ -47,7 +47,7 @@ export class RetainedKeys {
     this.#schedule();
   }
 
-  /** A restore with `--mark-compacted` looks like any compaction: retains only the keys of scopes that would be empty. */
+  /** A compaction can hide a restore. Retains only the keys of scopes that would be empty. */
   retainAfterGap(missing: readonly string[]): void {
     const gone = new Set(missing);
     const empty = gone.size === 0 ? [] : this.#findEmptyScopes((key) => gone.has(key) || this.has(key));

@@ -23,7 +23,7 @@ export class Leases {
   readonly #registry: Registry;
   readonly #options: LeaseOptions;
   readonly #log: Logger;
-  readonly #onLost: () => void;
+  readonly #onDoubt: () => void;
   readonly #onUnreachable: KeepLeaseOptions['onUnreachable'];
   readonly #kept = new Map<bigint, KeptLease>();
   readonly #own = new Set<bigint>();
@@ -32,21 +32,21 @@ export class Leases {
   #unreported: bigint[] = [];
 
   /**
-   * `onLost` is called when a lease is lost. Its keys may have expired. `onUnreachable` is called whenever the leases
-   * cannot be renewed, because the store does not answer.
+   * `onDoubt` is called when keys may be missing, because a lease was lost or the connection was interrupted.
+   * `onUnreachable` is called whenever the leases cannot be renewed, because the store is unreachable.
    */
   constructor(
     registry: Registry,
     options: LeaseOptions,
     log: Logger,
-    onLost: () => void,
+    onDoubt: () => void,
     onUnreachable?: KeepLeaseOptions['onUnreachable'],
   ) {
     this.#onUnreachable = onUnreachable;
     this.#registry = registry;
     this.#options = options;
     this.#log = log;
-    this.#onLost = onLost;
+    this.#onDoubt = onDoubt;
   }
 
   /** Returns whether the lease was granted to this agent, even if it has expired. */
@@ -85,7 +85,7 @@ export class Leases {
     if (lease === undefined) return;
     lease.close();
     this.#kept.delete(id);
-    this.#onLost();
+    this.#onDoubt();
     this.#unreported.push(id);
   }
 
@@ -115,6 +115,7 @@ export class Leases {
     const lease = await this.#registry.keepLease(ttlSeconds, {
       signal,
       timeoutMs,
+      onResumed: this.#onDoubt,
       ...(onUnreachable && { onUnreachable }),
     });
     this.#reportLost();
@@ -122,7 +123,7 @@ export class Leases {
     this.#own.add(lease.id);
     const [oldest] = this.#own;
     if (this.#own.size > OWN_LEASES_MAX) this.#own.delete(oldest!);
-    lease.lost.addEventListener('abort', this.#onLost, { once: true });
+    lease.lost.addEventListener('abort', this.#onDoubt, { once: true });
     this.#log.info({ lease: lease.id.toString(16), ttlSeconds: lease.ttlSeconds }, 'lease granted');
     return lease;
   }

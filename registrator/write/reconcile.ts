@@ -89,11 +89,11 @@ export class Reconciler {
     const { registry, log, onChange } = parts;
     this.#options = options;
     this.#parts = parts;
-    const onLost = (): void => {
+    const onDoubt = (): void => {
       this.#verifyDue = true;
       this.trigger();
     };
-    this.#leases = new Leases(registry, options, log, onLost, (error) => this.#unreachable(error));
+    this.#leases = new Leases(registry, options, log, onDoubt, (error) => this.#unreachable(error));
     this.#rivals = new Rivals(registry, options.hostname, log);
     this.#stored = new StoredKeys(registry, options.layouts, options.hostname, this.#leases, log);
     this.#announcer = new Announcer(log, onChange);

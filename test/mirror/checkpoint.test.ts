@@ -168,6 +168,17 @@ it('notices another cluster ID, also if the history is compacted', async () => {
   expect(await read(new History(0, []), 0, false, store).findReset(signal)).toBe(3);
 });
 
+it('tells a bumped revision from a compaction', async () => {
+  const findReset = (revision: number) => {
+    const store = new History(0, []);
+    const checkpoint = read(new History(0, []), 0, false, Object.assign(store, { compacted: revision }));
+    Object.defineProperty(store, 'revision', { value: revision });
+    store.list = () => [];
+    return checkpoint.findReset(signal);
+  };
+  expect([await findReset(1_000_000), await findReset(1_000_000_000)]).toEqual([undefined, 1_000_000_000]);
+});
+
 it('verifies a large range by one key, and scans it only if it has been quiet', async () => {
   const history: Write[] = [
     ['/w/a', '1'],

@@ -9,6 +9,7 @@ import { watchOverrides } from '../../registrator/operate/overrides.ts';
 import type { Service } from '../../registrator/service.ts';
 import type { Sink, Source } from '../../registrator/source.ts';
 import { parseLayout } from '../../registrator/write/layouts.ts';
+import { slowLine } from '../support/slow-line.ts';
 import { contents, countingClient, type RunningStore, recordEvents, recordingLog, startStore } from './store.ts';
 import { eventually, pause } from './wait.ts';
 
@@ -77,6 +78,19 @@ describe('the agent', () => {
     await agent.ready;
     return agent;
   }
+
+  it('compares its keys after even a brief interruption, which may have been a restore', async () => {
+    const line = await slowLine(store.endpoint);
+    const far = new Client({ endpoints: [line.endpoint] });
+    const agent = await start([service('web', 1)], { ttlSeconds: 600, verifyMs: 600_000 }, far);
+    const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;
+    await client.delete(prefix, { prefix: true });
+    line.cut();
+    await expect.poll(keys).toBe(2);
+    await agent.close();
+    far.close();
+    await line.close();
+  });
 
   describe('on stopping', () => {
     const address = () => `${prefix}/a/web/h1:web:80`;
