@@ -27,10 +27,9 @@ export class LagError extends Error {}
 interface Source {
   readonly confirmedAt: Date | undefined;
   /** The latest error since the confirmation. */
-  error: unknown;
+  readonly error: unknown;
   /** When the source becomes stale, by `performance.now()`. */
-  deadlineMs: number;
-  timer: NodeJS.Timeout | undefined;
+  readonly deadlineMs: number;
 }
 
 const UNCONFIRMED = new LagError(`no confirmation for ${CONFIRMATION_TTL_MS / 1_000} s`);
@@ -42,6 +41,9 @@ export class FreshnessTracker {
   readonly #onReset: () => void;
   #reported: StaleCause | undefined;
   #isClosed = false;
+  /** One timer for all sources, of which a renderer can have thousands. */
+  #timer: NodeJS.Timeout | undefined;
+  #dueMs = Number.POSITIVE_INFINITY;
   #resetMs = Number.NEGATIVE_INFINITY;
 
   /** `onChange` is called when the reader becomes stale, when the cause changes, and when it recovers. */
@@ -70,21 +72,17 @@ export class FreshnessTracker {
 
   /** The confirmation expires after `ttlMs`, which can be infinite. */
   confirm(key: unknown, ttlMs = CONFIRMATION_TTL_MS): void {
-    const wasStale = this.#remove(key);
-    const source = createSource(new Date());
-    this.#sources.set(key, source);
-    this.#expireWithin(source, ttlMs);
-    if (wasStale || (this.#reported !== undefined && this.#sources.size === 1)) this.#report();
+    const deadlineMs = performance.now() + ttlMs;
+    this.#sources.set(key, { confirmedAt: new Date(), error: undefined, deadlineMs });
+    this.#reportAt(this.#reported === undefined ? deadlineMs : 0);
   }
 
   fail(key: unknown, error: unknown): void {
-    const source = this.#sources.get(key) ?? createSource(undefined);
-    this.#sources.set(key, source);
-    const isNewCause = classify(error) !== classify(source.error ?? UNCONFIRMED);
-    source.error = error;
-    if (isNewCause && source.deadlineMs <= performance.now()) this.#report();
+    const { confirmedAt, deadlineMs: before = Number.POSITIVE_INFINITY } = this.#sources.get(key) ?? {};
     // A source that has never been read has no data that could outlast a short failure.
-    this.#expireWithin(source, source.confirmedAt === undefined ? 0 : STALE_AFTER_MS);
+    const deadlineMs = Math.min(before, performance.now() + (confirmedAt === undefined ? 0 : STALE_AFTER_MS));
+    this.#sources.set(key, { confirmedAt, error, deadlineMs });
+    this.#reportAt(deadlineMs);
   }
 
   /** The store was restored or rebuilt. All sources notice that at about the same time, and it is reported once. */
@@ -95,47 +93,34 @@ export class FreshnessTracker {
 
   /** The source is no longer read. */
   forget(key: unknown): void {
-    if (this.#remove(key)) this.#report();
+    if (this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
   }
 
   /** Stops the reports. */
   close(): void {
     this.#isClosed = true;
-    for (const { timer } of this.#sources.values()) clearTimeout(timer);
+    clearTimeout(this.#timer);
   }
 
-  /** Returns whether the source was stale. */
-  #remove(key: unknown): boolean {
-    const source = this.#sources.get(key);
-    clearTimeout(source?.timer);
-    this.#sources.delete(key);
-    return source !== undefined && source.deadlineMs <= performance.now();
-  }
-
-  #expireWithin(source: Source, delayMs: number): void {
-    const deadlineMs = performance.now() + delayMs;
-    if (deadlineMs >= source.deadlineMs) return;
-    source.deadlineMs = deadlineMs;
-    clearTimeout(source.timer);
-    if (this.#isClosed) return;
-    source.timer = setTimeout(() => {
-      // A timer can fire a fraction of a millisecond early.
-      source.deadlineMs = 0;
-      if (this.#reported === undefined) this.#report();
-    }, delayMs).unref();
+  #reportAt(dueMs: number): void {
+    if (this.#isClosed || dueMs >= this.#dueMs) return;
+    this.#dueMs = dueMs;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#report(), Math.max(dueMs - performance.now(), 0)).unref();
   }
 
   #report(): void {
+    const nowMs = performance.now();
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const { deadlineMs } of this.#sources.values()) if (deadlineMs > nowMs) nextMs = Math.min(nextMs, deadlineMs);
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    this.#reportAt(nextMs);
     const { freshness } = this;
     const cause = freshness.state === 'stale' ? freshness.cause : undefined;
-    if (this.#isClosed || cause === this.#reported || cause === 'starting') return;
+    if (cause === this.#reported || cause === 'starting') return;
     this.#reported = cause;
     this.#onChange(freshness);
   }
-}
-
-function createSource(confirmedAt: Date | undefined): Source {
-  return { confirmedAt, error: undefined, deadlineMs: Number.POSITIVE_INFINITY, timer: undefined };
 }
 
 function classify(error: unknown): StaleCause {
