@@ -59,11 +59,18 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
   }
   const onProblem = (message: string): void => log.warn({}, message);
   const { endpoints, scheme } = settings;
-  const forceTls = settings.forceTls || (clientInsecure && scheme === 'https');
+  // Version 0.2.0 accepts half a key pair, and connects over TLS without a client certificate.
+  const isUnpaired = !cert !== !key;
+  if (isUnpaired)
+    onProblem(
+      `the client ${cert ? 'certificate is set without its key' : 'key is set without its certificate'}; ignoring it`,
+    );
+  const pair = isUnpaired ? {} : { cert, key };
+  const forceTls = settings.forceTls || isUnpaired || (clientInsecure && scheme === 'https');
   try {
     return {
       tls: loadTls(
-        { endpoints, cacert, cert, key, insecureSkipTlsVerify: clientInsecure },
+        { endpoints, cacert, ...pair, insecureSkipTlsVerify: clientInsecure },
         { forceTls, labels: TLS_LABELS, onProblem },
       ),
       password: passwordFile === undefined ? password : readPasswordFile(passwordFile, { onProblem }),

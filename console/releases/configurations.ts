@@ -1,5 +1,5 @@
 /** The release state and the subscribers of every configuration, kept current by watches. */
-import { computed } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 import { canaryKey, configurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { ReleaseStatus } from '../../model/releases/reader.ts';
@@ -39,10 +39,13 @@ export const followReports = shared(() => {
   };
 });
 
-/** Sorted by prefix. A configuration with an invalid record is listed as unreleased; see {@link resolveState}. */
+/** Prefixes that have releases and no configuration record. The Releases screen looks for them. */
+export const orphans = signal<readonly Bytes[]>([]);
+
+/** Sorted by prefix. A configuration with an invalid or missing record is listed as unreleased; see {@link resolveState}. */
 export const configurations = computed((): readonly ReleaseState[] => {
   const { value: pairs } = configurationsMirror.pairs;
-  return listPrefixes(pairs.keys())
+  return [...new Set([...listPrefixes(pairs.keys()), ...orphans.value])]
     .sort()
     .map(
       (prefix) =>

@@ -7,6 +7,7 @@ import { KeyValue as KeyValueType } from '../../core/wire/messages.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { type Configuration, ReleaseReader } from '../../model/releases/reader.ts';
 import type { Release, ReleaseRecord } from '../../model/releases/release.ts';
+import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import { decodeValues } from '../../model/releases/values.ts';
 import type { Store } from '../../model/store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -57,7 +58,11 @@ export async function loadConfiguration(context: Context, prefix: ByteString): P
   if (configuration.isDamaged) {
     const name = shownKey(prefix);
     context.warnOnce(`Warning: the release records of ${name} are damaged, so its state may be shown incorrectly`);
-    context.warnOnce(`hint: a new release repairs them: rosterctl config publish ${name} -m WHY`);
+    context.warnOnce(
+      configuration.kind === 'canary'
+        ? `hint: first abort the canary: rosterctl config publish ${name}@${configuration.record.release}`
+        : `hint: a new release repairs them: rosterctl config publish ${name} -m WHY`,
+    );
   }
   return configuration;
 }
@@ -67,8 +72,12 @@ export async function requireRelease(context: Context, prefix: ByteString, numbe
   const reader = openReader(context);
   const record = await reader.readRelease(prefix, number);
   if (record !== undefined) return { number, record };
-  const kept = (await reader.readHistory(prefix)).map((release) => release.number);
   const name = shownKey(prefix);
+  const state = await reader.readState(prefix);
+  if (number === getCanaryRelease(state) || number === getStableRelease(state)) {
+    throw new CommandError(`release ${number} of ${name} is missing or damaged`, Exit.INVALID_INPUT);
+  }
+  const kept = (await reader.readHistory(prefix)).map((release) => release.number);
   if (kept.length === 0) throw new CommandError(`${name} has no releases yet`, Exit.INVALID_INPUT);
   const range = kept.length === 1 ? `only ${kept[0]} is kept` : `those from ${kept.at(-1)} to ${kept[0]} are kept`;
   throw new CommandError(`${name} has no release ${number}: ${range}`, Exit.INVALID_INPUT);

@@ -5,7 +5,7 @@ import { ReleaseError } from './errors.ts';
 import { canaryKey, configurationKey, listAncestors, listPrefixes, releaseKey } from './key-layout.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
 import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
-import { getNextRelease, parseState, type ReleaseState } from './state.ts';
+import { getCanaryRelease, getNextRelease, parseState, type ReleaseState } from './state.ts';
 import {
   type InstanceReport,
   listSubscribers,
@@ -26,7 +26,7 @@ export type StoredState = ReleaseState & {
   /** 0 for a missing key. */
   readonly recordRevision: number;
   readonly canaryRevision: number;
-  /** A record is invalid or missing. The next release repairs it. */
+  /** A record is invalid or missing. Aborting a canary and publishing a release repairs it. */
   readonly isDamaged: boolean;
 };
 
@@ -54,8 +54,20 @@ export class ReleaseReader {
     this.#onInvalidRecord = onInvalidRecord;
   }
 
+  /** Sorted. Includes those that have only releases left, unless another configuration has replaced them. */
   async listConfigurations(): Promise<ByteText[]> {
-    return listPrefixes(await this.#listKeys(CONFIGURATIONS_PREFIX, 0));
+    const recorded = listPrefixes(await this.#listKeys(CONFIGURATIONS_PREFIX, 0));
+    const keys = await this.#listKeys(RELEASES_PREFIX, 0).catch((error: unknown) => {
+      if (this.#store.isPermissionDenied(error)) return [];
+      throw error;
+    });
+    const released = keys.flatMap((key) => {
+      const end = key.lastIndexOf('/') + 1;
+      return RELEASE_NUMBER.test(key.slice(end)) ? key.slice(RELEASES_PREFIX.length, end) : [];
+    });
+    const overlaps = (prefix: ByteText) =>
+      recorded.some((other) => other.startsWith(prefix) || prefix.startsWith(other));
+    return [...recorded, ...[...new Set(released)].filter((prefix) => prefix !== '' && !overlaps(prefix))].sort();
   }
 
   /** The state as instances see it, in one request. */
@@ -79,7 +91,9 @@ export class ReleaseReader {
     }
     if (state.kind === 'unreleased') return { ...state, stable: undefined };
     const stable = await this.readRelease(prefix, state.record.release, state.revision);
-    return { ...state, stable, isDamaged: state.isDamaged || stable === undefined };
+    const canary = getCanaryRelease(state);
+    const isCanaryLost = canary !== undefined && (await this.readRelease(prefix, canary, state.revision)) === undefined;
+    return { ...state, stable, isDamaged: state.isDamaged || stable === undefined || isCanaryLost };
   }
 
   /** Everything that a publication is planned from. Throws a ReleaseError if the prefix cannot have releases. */

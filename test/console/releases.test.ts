@@ -252,7 +252,8 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     ['damaged', 12, (key: string) => client.put(key, 'junk')],
     ['deleted', 13, (key: string) => client.delete(key)],
   ])('reports a %s configuration record, and repairs it with the next release', async (_name, next, damage) => {
-    await open(`releases/${PREFIX}`);
+    // Without a prefix in the address, the screen must find the configuration itself.
+    await open('releases');
     await damage(`/_roster/config/${PREFIX}`);
     const notice = page.getByText('The release records are damaged');
     await notice.waitFor();

@@ -184,13 +184,13 @@ const CASES: readonly Case[] = [
   {
     name: 'a damaged canary release',
     keys: { ...canaryOn('web-1'), [RELEASE_2]: 'junk' },
-    status: { release: 1, canary: 2 },
+    status: { release: 1, canary: 2, isDamaged: true },
     instance: { ...RUNS_STABLE, rejects: 2 },
   },
   {
     name: 'a missing canary release',
     keys: { ...canaryOn('web-1'), [RELEASE_2]: undefined },
-    status: { release: 1, canary: 2 },
+    status: { release: 1, canary: 2, isDamaged: true },
     instance: { ...RUNS_STABLE, rejects: 2 },
   },
 ];
@@ -310,6 +310,23 @@ describe('release records', () => {
     }
   });
 
+  it('lists a configuration that has lost its record, until an overlapping one replaces it', async () => {
+    await putKeys({ ...STABLE, [CONFIGURATION]: undefined });
+    const { reader } = await load('releases/reader');
+    expect(await reader.listConfigurations()).toEqual([P]);
+    expect(await ctl('config', 'status')).toMatchObject({ code: 2, stdout: expect.stringContaining(P) });
+    await ctl('config', 'publish', '/config/', '-m', 'replace');
+    expect(await reader.listConfigurations()).toEqual(['/config/']);
+    expect(await ctl('config', 'status')).toMatchObject({ code: 0 });
+  });
+
+  it('names a damaged canary release instead of promoting it', async () => {
+    await putKeys({ ...canaryOn('web-1'), [RELEASE_2]: 'junk' });
+    const { stderr } = await ctl('config', 'publish', `${P}@2`);
+    expect(stderr).toContain(`release 2 of ${P} is missing or damaged`);
+    expect(stderr).toContain(`first abort the canary: rosterctl config publish ${P}@1`);
+  });
+
   const aborters = {
     rosterctl: async () => expect(await ctl('config', 'publish', `${P}@1`)).toMatchObject({ code: 0 }),
     'the console': async () => {
@@ -336,14 +353,17 @@ describe('release records', () => {
   };
 
   describe.each(Object.entries(publishers))('%s', (_name, publish) => {
-    it.for(CASES.filter(({ status }) => status.isDamaged))('repairs $name and keeps all releases', async ({ keys }) => {
-      await putKeys(keys);
-      const before = [await getText(RELEASE_1), await getText(RELEASE_2)];
-      const next = keys[RELEASE_2] === undefined ? 2 : 3;
-      await publish();
-      expect(await readWithRosterctl()).toEqual({ release: next, isDamaged: false, subscribers: [] });
-      const after = [await getText(RELEASE_1), await getText(RELEASE_2)];
-      expect(after.slice(0, next - 1)).toEqual(before.slice(0, next - 1));
-    });
+    it.for(CASES.filter(({ status }) => status.isDamaged && status.canary === undefined))(
+      'repairs $name and keeps all releases',
+      async ({ keys }) => {
+        await putKeys(keys);
+        const before = [await getText(RELEASE_1), await getText(RELEASE_2)];
+        const next = keys[RELEASE_2] === undefined ? 2 : 3;
+        await publish();
+        expect(await readWithRosterctl()).toEqual({ release: next, isDamaged: false, subscribers: [] });
+        const after = [await getText(RELEASE_1), await getText(RELEASE_2)];
+        expect(after.slice(0, next - 1)).toEqual(before.slice(0, next - 1));
+      },
+    );
   });
 });

@@ -23,16 +23,17 @@ import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Runs } from './runs.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
-import { type Loaded, useDrift, useReleases } from './use-releases.ts';
+import { type Loaded, useDrift, useOrphans, useReleases } from './use-releases.ts';
 import './releases.css';
 
 export function Screen(): JSX.Element {
   useEffect(followConfigurations, []);
   useEffect(followReports, []);
+  const isListed = useOrphans() && configurationsMirror.state.value !== 'reading';
   const all = configurations.value;
   const prefix = route.value.chosen ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
   if (prefix !== undefined) return <Prefix key={prefix} prefix={prefix} />;
-  return <Frame>{configurationsMirror.state.value === 'reading' ? null : <None />}</Frame>;
+  return <Frame>{isListed ? <None /> : null}</Frame>;
 }
 
 function Frame({ children }: { children: ComponentChildren }): JSX.Element {
@@ -133,7 +134,9 @@ function Configuration({
         {isDamaged ? (
           <p>
             <span class="bad">
-              {t('The release records are damaged, so this page may be inaccurate. A new release repairs them.')}
+              {canary === undefined
+                ? t('The release records are damaged, so this page may be inaccurate. A new release repairs them.')
+                : t('The release records are damaged, so this page may be inaccurate. Abort the canary first.')}
             </span>
           </p>
         ) : null}
@@ -180,7 +183,7 @@ function Actions({ state, isRejected, isDrifted, isDamaged, ask }: ActionsProps)
   if (state.kind === 'canary') {
     const { release } = state.canary;
     actions.push([t('Promote…'), { kind: 'promote', release }], [t('Abort canary…'), { kind: 'abort', release }]);
-    if (isRejected) actions.reverse();
+    if (isRejected || isDamaged) actions.reverse();
   } else {
     if (isDrifted || isDamaged) actions.push([t('Make it a release…'), { kind: 'record' }]);
     if (isDrifted) actions.push([t('Go back to release {n}…', { n: stable }), { kind: 'rollback', release: stable }]);

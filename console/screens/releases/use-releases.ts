@@ -4,7 +4,7 @@ import { canaryKey, configurationKey } from '../../../model/releases/key-layout.
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { ReleaseStatus } from '../../../model/releases/reader.ts';
 import type { ReleaseRecord } from '../../../model/releases/release.ts';
-import { configurationsMirror } from '../../releases/configurations.ts';
+import { configurationsMirror, orphans } from '../../releases/configurations.ts';
 import { type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
@@ -51,6 +51,27 @@ export function useReleases(prefix: Bytes): Loaded {
     };
   }, [prefix, ...revisions]);
   return { status, releases, error };
+}
+
+/** Looks for {@link orphans} whenever a configuration record changes. Returns false until the first search has ended. */
+export function useOrphans(): boolean {
+  const [isKnown, setKnown] = useState(false);
+  const { value: pairs } = configurationsMirror.pairs;
+  useEffect(() => {
+    let isObsolete = false;
+    const search = async () => {
+      // The mirror of the records reports the same errors.
+      const all = await reader.listConfigurations().catch(() => []);
+      if (isObsolete) return;
+      orphans.value = all.filter((prefix) => !pairs.has(configurationKey(prefix)));
+      setKnown(true);
+    };
+    void search();
+    return () => {
+      isObsolete = true;
+    };
+  }, [pairs]);
+  return isKnown;
 }
 
 export function useDrift(prefix: Bytes, stable: ReleaseRecord | undefined): readonly Bytes[] {

@@ -33,6 +33,8 @@ export const releases: Readonly<Record<string, string>> = {
     '*{who} 拒绝了发布 {release}*，该发布自 {time} 起灰度。',
   'The release records are damaged, so this page may be inaccurate. A new release repairs them.':
     '发布记录已损坏，此页面可能不准确。创建新的发布即可修复。',
+  'The release records are damaged, so this page may be inaccurate. Abort the canary first.':
+    '发布记录已损坏，此页面可能不准确。请先中止灰度。',
   'The other instances stay on release {n}.': '其他实例仍使用发布 {n}。',
   '{release}, in canary': '{release}，灰度中',
   '{release}, stable': '{release}，全量',
