@@ -57,6 +57,10 @@ export class FreshnessTracker {
     return this.#sources.size > 0;
   }
 
+  wasConfirmed(key: unknown): boolean {
+    return this.#sources.get(key)?.confirmedAt !== undefined;
+  }
+
   get freshness(): Freshness {
     const nowMs = performance.now();
     let confirmedAt: Date | undefined;

@@ -41,8 +41,8 @@ export interface TailOptions {
   /** Whether to throw a rejection by the store instead of retrying it. An unreachable store is always retried. */
   readonly isFatal?: (error: RosterError) => boolean;
   /**
-   * For readers that also work without the permission: a denial is then no failure. Returns the delay until the next
-   * attempt in milliseconds.
+   * For readers that also work without the permission: a denial is no failure unless the range was readable before.
+   * Returns the delay until the next attempt in milliseconds.
    */
   readonly onDenied?: (error: RosterError) => number;
   /** Called whenever no endpoint could be reached, or a request has failed and will be retried. */
@@ -181,7 +181,7 @@ async function pauseAfter(error: unknown, backoff: Backoff, options: TailOptions
   const { signal, tracker, source, isFatal, onDenied, onError } = options;
   if (signal.aborted) return;
   if (!(error instanceof RosterError)) throw error;
-  if (onDenied !== undefined && error.status === GrpcStatus.PERMISSION_DENIED) {
+  if (onDenied !== undefined && error.status === GrpcStatus.PERMISSION_DENIED && !tracker.wasConfirmed(source)) {
     tracker.forget(source);
     return sleep(onDenied(error), signal);
   }

@@ -108,6 +108,8 @@ export class CanaryOverlay {
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
     this.#scopes = scopes;
     this.#round.abort();
+    // The renderer may lack the permission for the new records.
+    this.#keys.tracker.forget(this);
     this.#running ??= this.#run();
   }
 

@@ -2,7 +2,7 @@
  * Writes all changes of the store to files, with the time at which they arrived. Continues where the last run ended, as
  * long as the store has not compacted what came after.
  */
-import { type FileHandle, open } from 'node:fs/promises';
+import { access, type FileHandle, open } from 'node:fs/promises';
 import type { WatchEvent, WatchItem } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -40,8 +40,12 @@ export class ChangeArchiver {
   #lastEvent: WatchEvent | undefined;
   /** When the store first failed after its last confirmation. Later snapshots may belong to another history. */
   #interruptedMs: number | undefined;
-  /** Changes up to this revision were lost. */
+  /** A snapshot must have this revision to cover the lost changes. */
   #lost = 0;
+  /** Counts the losses, so that a snapshot that began before one does not cover it. */
+  #losses = 0;
+  #path = '';
+  #isFileDeleted = false;
   #file: FileHandle | undefined;
   /** Whether the next changes belong to a new file. */
   #turn = false;
@@ -65,10 +69,19 @@ export class ChangeArchiver {
     return this.#incomplete.signal;
   }
 
-  /** Begins a new file, so that the old one can be deleted together with earlier snapshots. */
-  continueAfter(snapshotRevision: number): void {
+  /** Runs `save`, which returns the snapshot's revision. Later changes go to a new file, so that old ones can be deleted. */
+  async withSnapshot(save: () => Promise<number>): Promise<void> {
+    const losses = this.#losses;
+    const revision = await save();
     this.#turn = true;
-    if (snapshotRevision >= this.#lost && this.incomplete.aborted) this.#incomplete = new AbortController();
+    const isCovered = revision >= this.#lost && losses === this.#losses;
+    if (isCovered && this.incomplete.aborted) this.#incomplete = new AbortController();
+  }
+
+  #requestSnapshot(revisionMin: number): void {
+    this.#lost = revisionMin;
+    this.#losses++;
+    this.#incomplete.abort();
   }
 
   /** Runs until the user interrupts. Reports errors and tries again. */
@@ -178,8 +191,8 @@ export class ChangeArchiver {
     this.#context.warn(`the store was restored or rebuilt; moved the earlier backups to ${kept}; saving a snapshot`);
     this.#revision = revision;
     this.#lastEvent = undefined;
-    this.#lost = revision;
-    this.#incomplete.abort();
+    // Any revision will do: a snapshot reports that of its newest key, and an empty store has none.
+    this.#requestSnapshot(0);
   }
 
   #add(item: Exclude<WatchItem, { kind: 'compacted' }>): void {
@@ -195,8 +208,7 @@ export class ChangeArchiver {
     );
     this.#revision = compacted;
     this.#lastEvent = undefined;
-    this.#lost = compacted;
-    this.#incomplete.abort();
+    this.#requestSnapshot(compacted);
   }
 
   async #write(): Promise<void> {
@@ -213,6 +225,11 @@ export class ChangeArchiver {
     await this.#addAuthors(all);
     await this.#file!.appendFile(Buffer.concat(all.map(archiveRecord)));
     await this.#file!.datasync();
+    // Writes to a file that was deleted or moved succeed.
+    await access(this.#path).catch((error: unknown) => {
+      this.#isFileDeleted = true;
+      throw error;
+    });
     this.#revision = revision;
     this.#noteLastEvent(all.findLast(({ events }) => events.length > 0));
     this.#isBehind = false;
@@ -238,7 +255,10 @@ export class ChangeArchiver {
   async #openFile(): Promise<void> {
     this.#turn = false;
     const time_ms = Date.now();
-    this.#file = await open(backupPath(this.#folder, 'changes', time_ms, this.#revision), 'w', 0o600);
+    this.#path = backupPath(this.#folder, 'changes', time_ms, this.#revision);
+    this.#file = await open(this.#path, 'w', 0o600);
+    if (this.#isFileDeleted) this.#requestSnapshot(0);
+    this.#isFileDeleted = false;
     await this.#file.appendFile(archiveRecord({ time_ms, revision: this.#revision, events: [] }));
   }
 

@@ -149,8 +149,8 @@ async function repeat(
       continue;
     }
     try {
-      const revision = await takeSnapshot(context, folder);
-      archiver?.continueAfter(revision);
+      const save = () => takeSnapshot(context, folder);
+      await (archiver?.withSnapshot(save) ?? save());
       await prune(context, folder, flags);
     } catch (error) {
       if (signal.aborted) return;

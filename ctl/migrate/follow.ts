@@ -5,6 +5,7 @@
  */
 
 import type { Event, RequestOp, WatchItem } from '../../client/index.ts';
+import { LagError } from '../../client/mirror/freshness.ts';
 import { tail } from '../../client/mirror/mirror.ts';
 import { del, put } from '../../client/txn.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
@@ -33,6 +34,8 @@ const PROGRESS_MS = 200;
  */
 const QUIET_MS = 1_000;
 const REPORT_MS = 30_000;
+/** The migration is stale if the target takes longer than this for a revision. */
+const STALL_MS = 8_000;
 
 type Change = Sized & { event: Event };
 
@@ -71,7 +74,7 @@ export async function follow(
       const items = await inbox.take();
       const steps = await stepsOf(migration, items);
       for (const step of steps) {
-        await write(migration, step);
+        await reportStall(migration, write(migration, step));
         result.revision = step.revision;
         result.changes += step.changes.size;
       }
@@ -97,6 +100,19 @@ export async function follow(
     migration.tracker.forget(undefined);
   }
   return result;
+}
+
+/** The source confirms only that the watch is current, not that the target is. */
+async function reportStall({ tracker, to }: Migration, writing: Promise<void>): Promise<void> {
+  const stall = () =>
+    tracker.fail(to, new LagError(`the target ${to.name} has not completed a write for ${STALL_MS / 1_000} s`));
+  const timer = setTimeout(stall, STALL_MS);
+  try {
+    await writing;
+  } finally {
+    clearTimeout(timer);
+    tracker.forget(to);
+  }
 }
 
 /** Copying an empty, rebuilt source would delete the only copy of the keys. */

@@ -54,7 +54,7 @@ export async function readOverrides(client: KeyCalls, log: Logger): Promise<Read
 }
 
 export interface OverrideWatch {
-  /** Undefined if the agent has no permission to read the overrides. */
+  /** Undefined if the agent has never had the permission to read the overrides. */
   readonly freshness: Freshness | undefined;
   close(): Promise<void>;
 }

@@ -1,6 +1,7 @@
 /** The same settings, read by every program. */
 import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
+import { openBackends } from '../../confd/program/open-keys.ts';
 import { readSettings } from '../../confd/program/settings.ts';
 import { normalised } from '../../ctl/arguments.ts';
 import { globalOptions, readGlobals } from '../../ctl/globals.ts';
@@ -130,6 +131,14 @@ describe('the renderer', () => {
 
   it('keeps a plaintext endpoint plaintext when the variable skips verification', async () => {
     expect(await readRenderer([], variables)).toMatchObject({ clientInsecure: true, forceTls: false });
+  });
+
+  it('accepts half a key pair, as version 0.2.0 does', async () => {
+    const warnings: string[] = [];
+    const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+    const settings = await readRenderer([], { ETCDCTL_KEY: 'key.pem' });
+    (await openBackends(settings, { environment: {}, resolveSrv: async () => [] }, log)).close();
+    expect(warnings).toEqual(['the client key is set without its certificate; ignoring it']);
   });
 
   it('ignores an invalid value that a flag overrides', async () => {

@@ -1,9 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { mkdir, rename } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../client/client.ts';
 import { rpcs } from '../../core/rpc/table.ts';
+import { backupFiles } from '../../server/storage/snapshot/backup-folder.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../support/roster.ts';
 import { type SlowLine, slowLine } from '../support/slow-line.ts';
 import { each, PASSWORD, PROGRAM_READERS, READERS, type Readers, startReaders, summarize, USERS } from './readers.ts';
@@ -74,6 +76,12 @@ describe('every long-running reader', () => {
       begin: () => setPasswords('changed'),
       end: () => setPasswords(PASSWORD),
     },
+    {
+      fault: 'revokes its permissions',
+      cause: 'rejected',
+      begin: () => Promise.all(USERS.map((name) => root.call(rpcs.userRevokeRole, { name, role: 'root' }))),
+      end: () => Promise.all(USERS.map((user) => root.call(rpcs.userGrantRole, { user, role: 'root' }))),
+    },
   ])('is stale while the store $fault, and then recovers', async ({ cause, begin, end }) => {
     const logged = Object.values(readers.programs).map(({ errors }) => errors.length);
     const before = new Date();
@@ -110,6 +118,19 @@ describe('every long-running reader', () => {
     const showing = running(Object.keys(await readers.addresses()));
     await expect.poll(() => readers.addresses()).toMatchObject(each(showing, addresses));
     await expect.poll(() => readers.archived()).toContain(address);
+  });
+
+  it('is stale while it cannot pass the changes on', async () => {
+    const { target, backups } = readers;
+    const states = async () => summarize(await readers.freshness());
+    await target.kill();
+    await rename(backups, `${backups}.moved`);
+    await register();
+    await expect.poll(states, { timeout: STALE_WITHIN_MS }).toMatchObject({ migration: 'lagging', archiver: 'failed' });
+    await target.start();
+    await mkdir(backups);
+    await expect.poll(states).toMatchObject({ migration: 'current', archiver: 'current' });
+    await expect.poll(() => backupFiles(backups, 'snapshot')).toHaveLength(1);
   });
 
   it('is covered by a packaged alert rule', async () => {

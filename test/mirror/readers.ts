@@ -68,6 +68,8 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
     ),
     migration: start('migration', rosterctlMain, `${migrate} --listen ${at.migration} ${login}`),
   };
+  const archiverOutput: string[] = [];
+  programs.archiver.child.stdout!.on('data', (text) => archiverOutput.push(text));
   let migrationOutput = '';
   programs.migration.child.stdout!.on('data', (text) => {
     migrationOutput += text;
@@ -108,6 +110,8 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
 
   const readers = {
     programs,
+    target,
+    countSnapshots: () => archiverOutput.join('').split('saved snapshot').length - 1,
     at,
     file,
     backups,

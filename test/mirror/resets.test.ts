@@ -60,6 +60,12 @@ it('all readers notice a restore, also when the revision has passed the old one'
   expect(await readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(1);
   expect(readers.programs.renderer.errors).toContain('the store was restored or rebuilt');
 
+  // Blocking queries with an index of the old history: one that the store has passed, and one that it has not.
+  for (const index of [3, 1_000]) {
+    const response = await fetch(`http://${readers.at.agent}/v1/kv/web/${A}?raw&index=${index}&wait=10m`);
+    expect(await response.text()).toBe(A);
+  }
+
   await expect.poll(() => readers.programs.archiver.errors).toContain('moved the earlier backups');
   await expect.poll(async () => (await backupFiles(readers.backups, 'snapshot')).length).toBe(1);
   await register(D);
@@ -86,8 +92,11 @@ it('a rebuilt store empties neither a rendered file nor the target of a migratio
   await expect.poll(() => readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(2);
   await expect.poll(() => readers.addresses()).toEqual({ ...each(all, []), renderer: [A, B], migration: [A, B] });
 
+  await expect.poll(() => readers.countSnapshots()).toBe(2);
+
   for (const address of [A, B, C]) await register(address);
   await expect.poll(() => readers.addresses()).toEqual({ ...each(all, [A, B, C]), migration: [A, B] });
   expect(readFileSync(readers.file, 'utf8')).toBe(`${A}\n${B}\n${C}\n`);
   expect(await readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(0);
+  expect(readers.countSnapshots()).toBe(2);
 });

@@ -11,6 +11,7 @@ import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { onAbort, sleep } from '../../../lib/host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
+import { confirmRevision } from '../quorum.ts';
 import type { Span } from './requests.ts';
 import { CONFIRM_INTERVAL_MS, Watchdog } from './watchdog.ts';
 
@@ -40,6 +41,9 @@ export class Changes {
   readonly #tracker: FreshnessTracker;
   /** All changes after this revision are known; undefined before the watch. */
   #since: number | undefined;
+  /** The store has reached at least this revision. */
+  #reached = 0;
+  #isChecking = false;
   #changes: { key: string; revision: number }[] = [];
   readonly #waiting = new Set<Waiting>();
 
@@ -77,7 +81,7 @@ export class Changes {
       if (change === undefined || change.isKnown || span.isPrefix) return change?.revision;
       // The index of a key can be much older than what is remembered.
       const { kvs, header } = await this.#client.range({ key: keyBytes(span.key), keys_only: true }, { signal });
-      if (kvs[0] === undefined || kvs[0].mod_revision > index) return change.revision;
+      if (kvs[0] === undefined || kvs[0].mod_revision !== index) return change.revision;
       from = header!.revision;
     }
   }
@@ -102,12 +106,32 @@ export class Changes {
     };
     this.#waiting.add(waiting);
     this.#watchdog.arm();
+    if (this.#since !== undefined && index > this.#reached) void this.#wakeFromOtherHistory();
     const forget = onAbort(signal, () => limit.abort());
     await sleep(timeoutMs, limit.signal);
     forget();
     this.#waiting.delete(waiting);
     if (hasFailed) throw new Refusal(500, 'No cluster leader');
     return found;
+  }
+
+  /** An index that the store has not reached is from before a restore, and no change would wake its query. */
+  async #wakeFromOtherHistory(): Promise<void> {
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    const { signal } = this.#stop;
+    for (;;) {
+      const ahead = [...this.#waiting].filter(({ index }) => index > this.#reached);
+      const revision = ahead.length === 0 ? undefined : await confirmRevision(this.#client, this.#root, { signal });
+      // If the store is unavailable, the watchdog fails the queries.
+      if (typeof revision !== 'number') break;
+      this.#reached = Math.max(this.#reached, revision);
+      for (const waiting of ahead.filter(({ index }) => index > revision)) {
+        this.#waiting.delete(waiting);
+        waiting.wake({ revision, isKnown: true });
+      }
+    }
+    this.#isChecking = false;
   }
 
   #failWaiters(): void {
@@ -154,10 +178,13 @@ export class Changes {
   #restart(revision: number, isReset: boolean): void {
     this.#changes = [];
     this.#since = revision;
-    for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: false });
+    this.#reached = revision;
+    for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: isReset });
+    void this.#wakeFromOtherHistory();
   }
 
   #note(key: string, revision: number): void {
+    this.#reached = Math.max(this.#reached, revision);
     this.#changes.push({ key, revision });
     if (this.#changes.length > 2 * CHANGES_MAX) {
       const dropped = this.#changes.splice(0, CHANGES_MAX);
