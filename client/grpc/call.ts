@@ -62,7 +62,8 @@ export class Call {
       try {
         if (!this.#over) reader.push(chunk, 0, chunk.length);
       } catch (error) {
-        if (!(error instanceof RosterError)) throw error;
+        // The reader throws the former, and `events.expect` the latter.
+        if (!(error instanceof RosterError || error instanceof GrpcError)) throw error;
         this.#abort(new GrpcError(error.status, error.message));
       }
     });
