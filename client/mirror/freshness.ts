@@ -24,12 +24,14 @@ export type Freshness =
 /** The store is healthy, but the reader does not keep up with it. */
 export class LagError extends Error {}
 
+/** Updated in place, because a heartbeat confirms thousands of them. */
 interface Source {
-  readonly confirmedAt: Date | undefined;
+  /** By `Date.now()`; 0 for never. */
+  confirmedMs: number;
   /** The latest error since the confirmation. */
-  readonly error: unknown;
+  error: unknown;
   /** When the source becomes stale, by `performance.now()`. */
-  readonly deadlineMs: number;
+  deadlineMs: number;
 }
 
 const UNCONFIRMED = new LagError(`no confirmation for ${CONFIRMATION_TTL_MS / 1_000} s`);
@@ -58,17 +60,18 @@ export class FreshnessTracker {
   }
 
   wasConfirmed(key: unknown): boolean {
-    return this.#sources.get(key)?.confirmedAt !== undefined;
+    return Boolean(this.#sources.get(key)?.confirmedMs);
   }
 
   get freshness(): Freshness {
     const nowMs = performance.now();
-    let confirmedAt: Date | undefined;
+    let oldestMs = Number.POSITIVE_INFINITY;
     let error: unknown;
     for (const source of this.#sources.values()) {
-      if (confirmedAt === undefined || (source.confirmedAt ?? confirmedAt) < confirmedAt) ({ confirmedAt } = source);
+      if (source.confirmedMs > 0) oldestMs = Math.min(oldestMs, source.confirmedMs);
       if (source.deadlineMs <= nowMs && (error ?? UNCONFIRMED) === UNCONFIRMED) error = source.error ?? UNCONFIRMED;
     }
+    const confirmedAt = Number.isFinite(oldestMs) ? new Date(oldestMs) : undefined;
     if (error !== undefined) return { state: 'stale', cause: classify(error), reason: messageOf(error), confirmedAt };
     if (confirmedAt !== undefined) return { state: 'current', confirmedAt };
     return { state: 'stale', cause: 'starting', reason: 'no response yet', confirmedAt };
@@ -76,17 +79,20 @@ export class FreshnessTracker {
 
   /** The confirmation expires after `ttlMs`, which can be infinite. */
   confirm(key: unknown, ttlMs = CONFIRMATION_TTL_MS): void {
-    const deadlineMs = performance.now() + ttlMs;
-    this.#sources.set(key, { confirmedAt: new Date(), error: undefined, deadlineMs });
-    this.#reportAt(this.#reported === undefined ? deadlineMs : 0);
+    const source = this.#findOrAdd(key);
+    source.confirmedMs = Date.now();
+    source.error = undefined;
+    source.deadlineMs = performance.now() + ttlMs;
+    this.#reportAt(this.#reported === undefined ? source.deadlineMs : 0);
   }
 
   fail(key: unknown, error: unknown): void {
-    const { confirmedAt, deadlineMs: before = Number.POSITIVE_INFINITY } = this.#sources.get(key) ?? {};
+    const source = this.#findOrAdd(key);
     // A source that has never been read has no data that could outlast a short failure.
-    const deadlineMs = Math.min(before, performance.now() + (confirmedAt === undefined ? 0 : STALE_AFTER_MS));
-    this.#sources.set(key, { confirmedAt, error, deadlineMs });
-    this.#reportAt(deadlineMs);
+    const graceMs = source.confirmedMs === 0 ? 0 : STALE_AFTER_MS;
+    source.error = error;
+    source.deadlineMs = Math.min(source.deadlineMs, performance.now() + graceMs);
+    this.#reportAt(source.deadlineMs);
   }
 
   /** The store was restored or rebuilt. All sources notice that at about the same time, and it is reported once. */
@@ -104,6 +110,15 @@ export class FreshnessTracker {
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);
+  }
+
+  #findOrAdd(key: unknown): Source {
+    let source = this.#sources.get(key);
+    if (source === undefined) {
+      source = { confirmedMs: 0, error: undefined, deadlineMs: Number.POSITIVE_INFINITY };
+      this.#sources.set(key, source);
+    }
+    return source;
   }
 
   #reportAt(dueMs: number): void {

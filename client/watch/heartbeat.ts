@@ -86,11 +86,13 @@ export class Heartbeat {
     this.#failures = error === undefined ? 0 : this.#failures + 1;
     if (error === undefined) this.#backoff.reset();
     if (error?.kind === 'unreachable') this.#schedule(this.#backoff.next());
+    let delayMs = Number.POSITIVE_INFINITY;
     for (const watch of this.#host.monitored()) {
       // A rejection is not retried early, because each attempt may cost the server a login.
       const isPending = error === undefined && !watch.isConfirmed;
-      this.#schedule(isPending ? Math.min(RECHECK_MS, watch.heartbeatIntervalMs) : watch.heartbeatIntervalMs);
+      delayMs = Math.min(delayMs, watch.heartbeatIntervalMs, isPending ? RECHECK_MS : delayMs);
     }
+    this.#schedule(delayMs);
   }
 
   /** Resolves with the reason if the stream may be missing changes. */
