@@ -81,7 +81,9 @@ export async function* mirror(
       yield { kind: 'list', cause, checkpoint, ...list };
     }
     cause = 'gap';
-    for await (const item of tail(client, checkpoint, options)) {
+    // A caller with thousands of ranges takes a while to start their watches, which is no reason to read them all again.
+    const isRecent = checkpoint === options.from || isJustListed(checkpoint);
+    for await (const item of tail(client, checkpoint, options, isRecent)) {
       if (item.kind !== 'compacted') yield item;
       else if (item.reset) cause = 'reset';
     }
@@ -94,10 +96,11 @@ export async function* tail(
   client: MirrorClient,
   checkpoint: Checkpoint,
   options: TailOptions,
+  isRecent = isJustListed(checkpoint),
 ): AsyncGenerator<WatchItem, void, void> {
   const { signal, tracker, source, heartbeatIntervalMs, onError } = options;
   const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
-  for (let mustVerify = performance.now() - checkpoint.createdMs > UNWATCHED_MS_MAX; ; mustVerify = true) {
+  for (let mustVerify = !isRecent; ; mustVerify = true) {
     try {
       const current = mustVerify ? await checkpoint.findReset(signal) : undefined;
       if (current !== undefined) return yield { kind: 'compacted', compactRevision: current, reset: true };
@@ -171,6 +174,8 @@ export async function readConfirmed<T>(options: TailOptions, read: () => Promise
   }
   return undefined;
 }
+
+const isJustListed = ({ createdMs }: Checkpoint): boolean => performance.now() - createdMs <= UNWATCHED_MS_MAX;
 
 function confirm({ tracker, source, onConfirmed }: TailOptions): void {
   tracker.confirm(source);

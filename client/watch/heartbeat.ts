@@ -19,7 +19,7 @@ const READ_TIMEOUT_MS_MAX = 10_000;
 const PROBE_TIMEOUT_MS = 1_500;
 /** Lets the other watches of a reopened stream resume before the first heartbeat. */
 const RESUME_DELAY_MS = 100;
-/** For a watch that was lagging, or resumed during a heartbeat. */
+/** For a watch that was lagging. */
 const RECHECK_MS = 1_000;
 
 export interface HeartbeatHost {
@@ -46,6 +46,8 @@ export class Heartbeat {
   #timer: NodeJS.Timeout | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
   #isBeating = false;
+  /** The delay that watches added during the running heartbeat have asked for. */
+  #deferredMs = Number.POSITIVE_INFINITY;
   #failures = 0;
   /** From the previous heartbeat. Any healthy member has reached it by now. */
   #sample: RevisionSample = { revision: 0, atMs: 0 };
@@ -62,6 +64,7 @@ export class Heartbeat {
   }
 
   #schedule(delayMs: number): void {
+    if (this.#isBeating) this.#deferredMs = Math.min(this.#deferredMs, delayMs);
     const dueMs = performance.now() + delayMs;
     if (this.#isBeating || this.#signal.aborted || dueMs >= this.#dueMs) return;
     clearTimeout(this.#timer);
@@ -77,22 +80,22 @@ export class Heartbeat {
     this.#isBeating = true;
     const earlier = this.#sample;
     const error = await this.#check(first.key);
-    this.#isBeating = false;
     if (this.#signal.aborted) return;
-    // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
-    if (error?.status === GrpcStatus.PERMISSION_DENIED) first.end(error);
-    else if (error !== undefined) for (const watch of watches) watch.doubt(error);
-    else for (const watch of watches) watch.confirm(earlier);
     this.#failures = error === undefined ? 0 : this.#failures + 1;
     if (error === undefined) this.#backoff.reset();
-    if (error?.kind === 'unreachable') this.#schedule(this.#backoff.next());
-    let delayMs = Number.POSITIVE_INFINITY;
-    for (const watch of this.#host.monitored()) {
-      // A rejection is not retried early, because each attempt may cost the server a login.
-      const isPending = error === undefined && !watch.isConfirmed;
-      delayMs = Math.min(delayMs, watch.heartbeatIntervalMs, isPending ? RECHECK_MS : delayMs);
+    // A rejection is not retried early, because each attempt may cost the server a login.
+    let delayMs = error?.kind === 'unreachable' ? this.#backoff.next() : Number.POSITIVE_INFINITY;
+    for (const watch of watches) {
+      if (error === undefined) watch.confirm(earlier);
+      else if (error.status !== GrpcStatus.PERMISSION_DENIED) watch.doubt(error);
+      // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
+      else if (watch === first) watch.end(error);
+      const isLagging = error === undefined && !watch.isConfirmed;
+      delayMs = Math.min(delayMs, watch.heartbeatIntervalMs, isLagging ? RECHECK_MS : delayMs);
     }
-    this.#schedule(delayMs);
+    this.#isBeating = false;
+    this.#schedule(Math.min(delayMs, this.#deferredMs));
+    this.#deferredMs = Number.POSITIVE_INFINITY;
   }
 
   /** Resolves with the reason if the stream may be missing changes. */
