@@ -44,6 +44,7 @@ export class Changes {
   /** The store has reached at least this revision. */
   #reached = 0;
   #isChecking = false;
+  #hasSeenReset = false;
   #changes: { key: string; revision: number }[] = [];
   readonly #waiting = new Set<Waiting>();
 
@@ -106,7 +107,7 @@ export class Changes {
     };
     this.#waiting.add(waiting);
     this.#watchdog.arm();
-    if (this.#since !== undefined && index > this.#reached) void this.#wakeFromOtherHistory();
+    if (index > this.#reached) void this.#wakeFromOtherHistory();
     const forget = onAbort(signal, () => limit.abort());
     await sleep(timeoutMs, limit.signal);
     forget();
@@ -115,9 +116,12 @@ export class Changes {
     return found;
   }
 
-  /** An index that the store has not reached is from before a restore, and no change would wake its query. */
+  /**
+   * After a restore, an index that the store has not reached is from the old history, and no change would wake its query.
+   * Otherwise such a query waits, as in Consul.
+   */
   async #wakeFromOtherHistory(): Promise<void> {
-    if (this.#isChecking) return;
+    if (this.#isChecking || !this.#hasSeenReset) return;
     this.#isChecking = true;
     const { signal } = this.#stop;
     for (;;) {
@@ -179,8 +183,8 @@ export class Changes {
     this.#changes = [];
     this.#since = revision;
     this.#reached = revision;
+    this.#hasSeenReset ||= isReset;
     for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: isReset });
-    void this.#wakeFromOtherHistory();
   }
 
   #note(key: string, revision: number): void {

@@ -14,10 +14,7 @@ import { WAITING_MAX, Waits } from '../../../registrator/consul/waits.ts';
 it('returns at once for changes that are no longer remembered', async () => {
   const revisions = 2 * CHANGES_MAX + 1;
   const client = {
-    range: async ({ count_only }: { count_only?: boolean }) => ({
-      header: { revision: count_only ? revisions + 1 : 1 },
-      kvs: [],
-    }),
+    range: async () => ({ header: { revision: 1 }, kvs: [] }),
     async *watch(_root: string, { signal }: { signal: AbortSignal }): AsyncGenerator<WatchItem> {
       for (let revision = 2; revision <= revisions + 1; revision++) {
         const key = utf8ToByteString(revision === 2 ? '/kv/old' : '/kv/new');
