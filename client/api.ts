@@ -61,7 +61,7 @@ export interface WatchOptions extends Partial<Omit<WatchCreateRequest, 'key' | '
   /** Called whenever the stream is (re-)created on the server. */
   onCreated?: (revision: number) => void;
   /** Called with the reason whenever no endpoint could be reached. The watch goes on trying. */
-  onUnreachable?: (error: RosterError) => void;
+  onUnreachable?: ((error: RosterError) => void) | undefined;
   /** Confirm periodically that the watch misses nothing. */
   heartbeat?: WatchHeartbeat;
   /** Replaces the watch's own record of what it has seen, which lacks the keys that existed when it started. */

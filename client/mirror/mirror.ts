@@ -6,7 +6,7 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
-import type { EtcdClient, WatchItem } from '../api.ts';
+import type { EtcdClient, WatchHeartbeat, WatchItem } from '../api.ts';
 import type { KeyRange } from '../key.ts';
 import { readAll } from '../pages.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
@@ -98,7 +98,7 @@ export async function* tail(
   options: TailOptions,
   isRecent = isJustListed(checkpoint),
 ): AsyncGenerator<WatchItem, void, void> {
-  const { signal, tracker, source, heartbeatIntervalMs, onError } = options;
+  const { signal, onError } = options;
   const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
   for (let mustVerify = !isRecent; ; mustVerify = true) {
     try {
@@ -110,23 +110,39 @@ export async function* tail(
         progress_notify: true,
         signal,
         history: checkpoint,
-        ...(onError && { onUnreachable: onError }),
-        heartbeat: {
-          get intervalMs() {
-            return heartbeatIntervalMs?.();
-          },
-          isConfirmed: !mustVerify,
-          onConfirmed() {
-            backoff.reset();
-            confirm(options);
-          },
-          onUnconfirmed: (error) => tracker.fail(source, error),
-        },
+        onUnreachable: onError,
+        heartbeat: new TrackedHeartbeat(options, backoff, !mustVerify),
       });
     } catch (error) {
       await pauseAfter(error, backoff, options);
       if (signal.aborted) return;
     }
+  }
+}
+
+/** A class, because V8 gives each object literal with a getter its own shape, and a heartbeat visits thousands. */
+class TrackedHeartbeat implements WatchHeartbeat {
+  readonly isConfirmed: boolean;
+  readonly #options: TailOptions;
+  readonly #backoff: Backoff;
+
+  constructor(options: TailOptions, backoff: Backoff, isConfirmed: boolean) {
+    this.isConfirmed = isConfirmed;
+    this.#options = options;
+    this.#backoff = backoff;
+  }
+
+  get intervalMs(): number | undefined {
+    return this.#options.heartbeatIntervalMs?.();
+  }
+
+  onConfirmed(): void {
+    this.#backoff.reset();
+    confirm(this.#options);
+  }
+
+  onUnconfirmed(error: Error): void {
+    this.#options.tracker.fail(this.#options.source, error);
   }
 }
 
