@@ -76,6 +76,14 @@ export interface WatchHeartbeat {
   onConfirmed(): void;
   /** Called with the reason whenever the stream breaks or a confirmation fails. The watch goes on trying. */
   onUnconfirmed(error: Error): void;
+  /** For a caller with thousands of watches: those that are idle are confirmed together, at the default interval. */
+  readonly group?: HeartbeatGroup | undefined;
+  /** Called when the confirmations of `group` start or stop standing in for calls of `onConfirmed`. */
+  onGrouped?(isGrouped: boolean): void;
+}
+
+export interface HeartbeatGroup {
+  onConfirmed(): void;
 }
 
 export interface WatchHistory {

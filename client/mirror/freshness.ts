@@ -1,6 +1,7 @@
 /** Whether a reader's data is current. Only a confirmation from the store makes it so; silence does not. */
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
+import type { HeartbeatGroup } from '../api.ts';
 
 /** A shorter failure is not reported, because it may be a leader election or a restart. */
 export const STALE_AFTER_MS = 3_000;
@@ -24,7 +25,6 @@ export type Freshness =
 /** The store is healthy, but the reader does not keep up with it. */
 export class LagError extends Error {}
 
-/** Updated in place, because a heartbeat confirms thousands of them. */
 interface Source {
   /** By `Date.now()`; 0 for never. */
   confirmedMs: number;
@@ -34,11 +34,17 @@ interface Source {
   deadlineMs: number;
 }
 
+const newSource = (): Source => ({ confirmedMs: 0, error: undefined, deadlineMs: Number.POSITIVE_INFINITY });
+
 const UNCONFIRMED = new LagError(`no confirmation for ${CONFIRMATION_TTL_MS / 1_000} s`);
 
 /** Combines the sources of one reader, such as its ranges. The reader is stale if any of them is. */
 export class FreshnessTracker {
+  /** Confirms all grouped sources. */
+  readonly group: HeartbeatGroup = { onConfirmed: () => this.#renew(this.#group, CONFIRMATION_TTL_MS) };
+  /** Grouped sources map to `#group`. */
   readonly #sources = new Map<unknown, Source>();
+  readonly #group = newSource();
   readonly #onChange: (freshness: Freshness) => void;
   readonly #onReset: () => void;
   #reported: StaleCause | undefined;
@@ -79,11 +85,12 @@ export class FreshnessTracker {
 
   /** The confirmation expires after `ttlMs`, which can be infinite. */
   confirm(key: unknown, ttlMs = CONFIRMATION_TTL_MS): void {
-    const source = this.#findOrAdd(key);
-    source.confirmedMs = Date.now();
-    source.error = undefined;
-    source.deadlineMs = performance.now() + ttlMs;
-    this.#reportAt(this.#reported === undefined ? source.deadlineMs : 0);
+    this.#renew(this.#findOrAdd(key), ttlMs);
+  }
+
+  /** A grouped source shares the confirmations of {@link group}, until it fails or is confirmed by itself. */
+  setGrouped(key: unknown, isGrouped: boolean): void {
+    if (this.#sources.has(key)) this.#sources.set(key, isGrouped ? this.#group : this.#findOrAdd(key));
   }
 
   fail(key: unknown, error: unknown): void {
@@ -112,13 +119,20 @@ export class FreshnessTracker {
     clearTimeout(this.#timer);
   }
 
+  /** Returns a record that no other source shares. */
   #findOrAdd(key: unknown): Source {
-    let source = this.#sources.get(key);
-    if (source === undefined) {
-      source = { confirmedMs: 0, error: undefined, deadlineMs: Number.POSITIVE_INFINITY };
-      this.#sources.set(key, source);
-    }
+    const found = this.#sources.get(key);
+    if (found !== undefined && found !== this.#group) return found;
+    const source = Object.assign(newSource(), found);
+    this.#sources.set(key, source);
     return source;
+  }
+
+  #renew(source: Source, ttlMs: number): void {
+    source.confirmedMs = Date.now();
+    source.error = undefined;
+    source.deadlineMs = performance.now() + ttlMs;
+    this.#reportAt(this.#reported === undefined ? source.deadlineMs : 0);
   }
 
   #reportAt(dueMs: number): void {

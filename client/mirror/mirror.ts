@@ -6,7 +6,7 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
-import type { EtcdClient, WatchHeartbeat, WatchItem } from '../api.ts';
+import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../api.ts';
 import type { KeyRange } from '../key.ts';
 import { readAll } from '../pages.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
@@ -51,6 +51,8 @@ export interface TailOptions {
   readonly onConfirmed?: (() => void) | undefined;
   /** Called before each heartbeat. Undefined stands for the default. */
   readonly heartbeatIntervalMs?: () => number | undefined;
+  /** For a reader with thousands of ranges, all on one client: idle ones are confirmed together, without `onConfirmed`. */
+  readonly isGrouped?: boolean;
 }
 
 export interface MirrorOptions extends TailOptions {
@@ -120,7 +122,7 @@ export async function* tail(
   }
 }
 
-/** A class, because V8 gives each object literal with a getter its own shape, and a heartbeat visits thousands. */
+/** A class, because V8 gives each object literal with a getter its own shape, and a reader can have thousands. */
 class TrackedHeartbeat implements WatchHeartbeat {
   readonly isConfirmed: boolean;
   readonly #options: TailOptions;
@@ -134,6 +136,14 @@ class TrackedHeartbeat implements WatchHeartbeat {
 
   get intervalMs(): number | undefined {
     return this.#options.heartbeatIntervalMs?.();
+  }
+
+  get group(): HeartbeatGroup | undefined {
+    return this.#options.isGrouped ? this.#options.tracker.group : undefined;
+  }
+
+  onGrouped(isGrouped: boolean): void {
+    this.#options.tracker.setGrouped(this.#options.source, isGrouped);
   }
 
   onConfirmed(): void {

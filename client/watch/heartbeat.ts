@@ -10,8 +10,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { Backoff, sleep, within } from '../../lib/host/wait.ts';
-import type { CallOptions } from '../api.ts';
-import type { RevisionSample, Watch } from './watch.ts';
+import type { CallOptions, HeartbeatGroup } from '../api.ts';
+import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.ts';
 
 /** Leaves time to try another member. It grows with each failure, because a slow login counts toward it. */
 const READ_TIMEOUT_MS = 2_000;
@@ -23,8 +23,6 @@ const RESUME_DELAY_MS = 100;
 const RECHECK_MS = 1_000;
 
 export interface HeartbeatHost {
-  /** The watches that want confirmations and have been requested on the stream. */
-  monitored(): Watch[];
   /** Resolves with the store's revision. The key does not have to exist. */
   readRevision(key: ByteString, options: CallOptions): Promise<number>;
   /** The highest revision that the stream has reported; 0 if it reports none. */
@@ -43,6 +41,12 @@ export class Heartbeat {
   readonly #host: HeartbeatHost;
   readonly #signal: AbortSignal;
   readonly #backoff = new Backoff(100, 2_000);
+  /** Each heartbeat visits these watches. */
+  readonly #single = new Set<Watch>();
+  /** Idle watches, which a heartbeat visits only if it fails. No set is empty. */
+  readonly #grouped = new Map<HeartbeatGroup, Set<Watch>>();
+  /** Added since the latest heartbeat began, which therefore says nothing about them. */
+  readonly #added = new Set<Watch>();
   #timer: NodeJS.Timeout | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
   #isBeating = false;
@@ -58,9 +62,35 @@ export class Heartbeat {
     signal.addEventListener('abort', () => clearTimeout(this.#timer));
   }
 
-  /** Must be called when a monitored watch is requested on the stream. */
+  /** Must be called when a watch that wants confirmations is requested on the stream. */
   add(watch: Watch): void {
+    this.#single.add(watch);
+    this.#added.add(watch);
     this.#schedule(watch.isConfirmed ? watch.heartbeatIntervalMs : RESUME_DELAY_MS);
+  }
+
+  /** Must be called when a watch leaves the stream. */
+  delete(watch: Watch): void {
+    this.ungroup(watch);
+    this.#single.delete(watch);
+    this.#added.delete(watch);
+  }
+
+  /** Must be called when a watch receives events, because it may be lagging. */
+  ungroup(watch: Watch): void {
+    const group = watch.heartbeat?.group;
+    const members = group && this.#grouped.get(group);
+    if (group === undefined || !members?.delete(watch)) return;
+    if (members.size === 0) this.#grouped.delete(group);
+    this.#single.add(watch);
+    watch.heartbeat?.onGrouped?.(false);
+  }
+
+  #groupIfIdle(watch: Watch): void {
+    const group = watch.heartbeat?.group;
+    if (group === undefined || !watch.isIdleSince(this.#sample) || !this.#single.delete(watch)) return;
+    this.#grouped.set(group, (this.#grouped.get(group) ?? new Set<Watch>()).add(watch));
+    watch.heartbeat?.onGrouped?.(true);
   }
 
   #schedule(delayMs: number): void {
@@ -74,28 +104,44 @@ export class Heartbeat {
 
   async #beat(): Promise<void> {
     this.#dueMs = Number.POSITIVE_INFINITY;
-    const watches = this.#host.monitored();
-    const [first] = watches;
+    this.#added.clear();
+    const [someGroup = []] = this.#grouped.values();
+    const [first] = this.#single.size > 0 ? this.#single : someGroup;
     if (first === undefined) return;
     this.#isBeating = true;
     const earlier = this.#sample;
     const error = await this.#check(first.key);
     if (this.#signal.aborted) return;
     this.#failures = error === undefined ? 0 : this.#failures + 1;
-    if (error === undefined) this.#backoff.reset();
-    // A rejection is not retried early, because each attempt may cost the server a login.
-    let delayMs = error?.kind === 'unreachable' ? this.#backoff.next() : Number.POSITIVE_INFINITY;
-    for (const watch of watches) {
-      if (error === undefined) watch.confirm(earlier);
-      else if (error.status !== GrpcStatus.PERMISSION_DENIED) watch.doubt(error);
-      // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
-      else if (watch === first) watch.end(error);
-      const isLagging = error === undefined && !watch.isConfirmed;
-      delayMs = Math.min(delayMs, watch.heartbeatIntervalMs, isLagging ? RECHECK_MS : delayMs);
-    }
+    let delayMs = error === undefined ? this.#confirm(earlier) : this.#doubt(first, error);
+    for (const watch of this.#single) delayMs = Math.min(delayMs, watch.heartbeatIntervalMs);
+    if (this.#grouped.size > 0) delayMs = Math.min(delayMs, HEARTBEAT_INTERVAL_MS);
     this.#isBeating = false;
     this.#schedule(Math.min(delayMs, this.#deferredMs));
     this.#deferredMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns the delay until a lagging watch should be checked again. */
+  #confirm(earlier: RevisionSample): number {
+    this.#backoff.reset();
+    const watches = [...this.#single].filter((watch) => !this.#added.has(watch));
+    for (const watch of watches) {
+      watch.confirm(earlier);
+      this.#groupIfIdle(watch);
+    }
+    for (const group of this.#grouped.keys()) group.onConfirmed();
+    return watches.every(({ isConfirmed }) => isConfirmed) ? Number.POSITIVE_INFINITY : RECHECK_MS;
+  }
+
+  /** Returns the delay until an early retry. A rejection gets none, because each attempt may cost the server a login. */
+  #doubt(checked: Watch, error: RosterError): number {
+    // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
+    if (error.status === GrpcStatus.PERMISSION_DENIED) checked.end(error);
+    else {
+      for (const members of this.#grouped.values()) for (const watch of members) this.ungroup(watch);
+      for (const watch of [...this.#single]) watch.doubt(error);
+    }
+    return error.kind === 'unreachable' ? this.#backoff.next() : Number.POSITIVE_INFINITY;
   }
 
   /** Resolves with the reason if the stream may be missing changes. */

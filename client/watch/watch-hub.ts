@@ -100,12 +100,13 @@ export class WatchHub implements WatchHost, HeartbeatHost {
       if (session.verifying < VERIFYING_MAX) void this.#verify(session);
       return;
     }
-    if (watch.isMonitored) session.heartbeat.add(watch);
+    if (watch.heartbeat !== undefined) session.heartbeat.add(watch);
     this.#creating.push(watch);
     this.#stream.send({ create_request: watch.createRequest() });
   }
 
   release(watch: Watch): void {
+    this.#session?.heartbeat.delete(watch);
     const place = this.#creating.indexOf(watch);
     if (place !== -1) this.#creating[place] = undefined;
     const id = this.#ids.get(watch);
@@ -121,10 +122,6 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     if (this.#watches.size > 0) return;
     this.#forgetStream();
     this.#stream.stop();
-  }
-
-  monitored(): Watch[] {
-    return [...this.#watches].filter((watch) => watch.isMonitored && !watch.released && !watch.mustVerify);
   }
 
   get isAwaitingAnswer(): boolean {
@@ -200,6 +197,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
       this.#byId.delete(response.watch_id);
       this.#ids.delete(watch);
     }
+    if (response.events.length > 0) this.#session?.heartbeat.ungroup(watch);
     watch.receive(response);
   }
 

@@ -215,8 +215,14 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   // ---- called by the heartbeat
 
-  get isMonitored(): boolean {
-    return this.#hooks.heartbeat !== undefined;
+  /** Undefined if the consumer wants no confirmations. */
+  get heartbeat(): WatchHeartbeat | undefined {
+    return this.#hooks.heartbeat;
+  }
+
+  /** Whether the watch is confirmed, and has received no events since `sample`. */
+  isIdleSince(sample: RevisionSample): boolean {
+    return this.#isConfirmed && this.#lastEventsMs < sample.atMs;
   }
 
   get isConfirmed(): boolean {

@@ -36,7 +36,7 @@ export const FENCES_MAX = 8;
 /** Time for a range that is behind to receive its events, before it is checked again. */
 export const FENCE_PAUSE_MS = 50;
 
-const MANY_KEYS_ADVICE = 'each takes about 1 KB of memory; request fewer in `keys` if the templates do not need them';
+const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; narrow `keys` if the templates do not need them all';
 
 interface MirrorRange extends ScopeRange {
   /** The tree includes all changes of the range up to this revision. */
@@ -112,7 +112,7 @@ export class Mirror implements KeySource {
 
   get trouble(): string | undefined {
     const { size } = this.#retained;
-    const retained = `the files still show ${size} ${size === 1 ? 'key' : 'keys'} that the store has lost`;
+    const retained = `the rendered files still use ${size} ${size === 1 ? 'key' : 'keys'} that the store has lost`;
     return describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
   }
 
@@ -257,7 +257,7 @@ export class Mirror implements KeySource {
 
   async #watch(range: MirrorRange): Promise<void> {
     const { signal } = range.stop;
-    const options = { signal, tracker: this.tracker, source: range, from: range.checkpoint };
+    const options = { signal, tracker: this.tracker, source: range, from: range.checkpoint, isGrouped: true };
     for await (const update of mirror(this.#client, toKeyRange(range), options)) {
       if (signal.aborted) return;
       if (update.kind === 'events') this.#applyEvents(range, update.events, update.revision);
@@ -376,7 +376,7 @@ export class Mirror implements KeySource {
     if (seen.size > this.#manyKeys && !range.toldMany) {
       range.toldMany = true;
       const below = range.scopes.map((scope) => scope || '/').join(', ');
-      this.#log.warn({ keys: seen.size }, `more than ${this.#manyKeys} keys below ${below}: ${MANY_KEYS_ADVICE}`);
+      this.#log.warn({ keys: seen.size }, `more than ${this.#manyKeys} keys under ${below}: ${MANY_KEYS_ADVICE}`);
     }
     range.count = kvs.length;
     range.frontier = revision;

@@ -242,6 +242,6 @@ describe('the mirror, on a real store', () => {
     mirror.setScopes(['/few', '/many']);
     await mirror.refresh(never);
     await mirror.refresh(never);
-    expect(warnings).toEqual([expect.stringMatching(/^more than 1 keys below \/many: each takes about 1 KB/)]);
+    expect(warnings).toEqual([expect.stringMatching(/^more than 1 keys under \/many: each key uses about 1 KB/)]);
   });
 });
