@@ -72,6 +72,7 @@ const commands: Readonly<Record<string, Command>> = {
     // A service that the renderer runs or reloads, such as HAProxy, would report its own state as that of this one.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];
     const { runConfd } = await import('../confd/program/cli.ts');
+    (await import('./programs/v8-settings.ts')).tuneV8ForRenderer();
     const onReload = (reload: () => Promise<void>) => onHangup(manager, reload);
     return runConfd(args, signal, { onReady, openLog: createLogger, onReload });
   },
@@ -176,7 +177,7 @@ async function serve(args: string[]): Promise<number> {
   const audit = flags['audit-log'] === '' ? undefined : await AuditLog.open(flags['audit-log'], log);
   if (audit !== undefined) onHangup(manager, () => audit.reopen());
   const { startServer } = await import('./programs/serve/serve.ts');
-  const { tuneV8 } = await import('./programs/serve/v8-settings.ts');
+  const { tuneV8 } = await import('./programs/v8-settings.ts');
   const options = {
     access,
     ...(audit === undefined ? {} : { audit }),

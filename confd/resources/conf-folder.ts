@@ -44,6 +44,8 @@ export interface FolderWarning {
   message: string;
 }
 
+const READS_AT_ONCE = 16;
+
 const isHidden = (name: string): boolean => name.split('/').some((part) => part.startsWith('.'));
 const EDITOR_BACKUP = /(?:~|#|\.bak|\.orig|\.swp)$/;
 
@@ -68,6 +70,22 @@ async function listFolder(folder: string): Promise<string[]> {
   }
 }
 
+/** Yields the files in order. Reading one at a time would mostly wait for the thread pool. */
+async function* readAhead(
+  files: readonly string[],
+  mayBeChanging = false,
+): AsyncGenerator<{ file: string; read: PromiseSettledResult<Buffer> }> {
+  const readOne = async (file: string): Promise<Buffer> => {
+    if (mayBeChanging) await settled(file);
+    return readFile(file);
+  };
+  for (let at = 0; at < files.length; at += READS_AT_ONCE) {
+    const batch = files.slice(at, at + READS_AT_ONCE);
+    const reads = await Promise.allSettled(batch.map(readOne));
+    yield* reads.map((read, index) => ({ file: batch[index]!, read }));
+  }
+}
+
 /** Reads all resource files in order of their names. Rejects only if `conf.d` itself cannot be read. */
 export async function loadResources(settings: ConfFolderSettings): Promise<LoadedResources> {
   const folder = resourceFolder(settings.confDir);
@@ -76,11 +94,13 @@ export async function loadResources(settings: ConfFolderSettings): Promise<Loade
   const resources: Resource[] = [];
   const errors: ResourceError[] = [];
   const targets = new Map<string, string>();
-  for (const name of names) {
-    const file = join(folder, name);
+  for await (const { file, read } of readAhead(
+    names.map((name) => join(folder, name)),
+    settings.isRunning,
+  )) {
     try {
-      if (settings.isRunning) await settled(file);
-      const text = decodeText(await readFile(file));
+      if (read.status === 'rejected') throw read.reason;
+      const text = decodeText(read.value);
       const found = parseResources(file, text, {
         templateDir: templateFolder(settings.confDir),
         prefix: settings.prefix,

@@ -109,11 +109,11 @@ export class TargetFile {
       await this.#settings.staleStages.remove(place.dest, Date.now());
       this.#cleaned = true;
     }
-    const current = await inspectTarget(place, content);
+    const [current, hadPrevious] = await Promise.all([inspectTarget(place, content), hasPrevious(place.dest)]);
     const shown = { before: this.#shownContent(current, wanted), after: sealed ?? content };
     this.#history.compared({ ...current, content: shown.before });
     const keepsPrevious = this.#duties.restores || (isRisky && this.#duties.reloads);
-    let unproven = await hasPrevious(place.dest);
+    let unproven = hadPrevious;
     if (unproven && this.#duties.reloads && !current.reloadPending) {
       // Left by release 0.1.0, which finishes a reload without removing it. It may be much older than the current file.
       await dropPrevious(place.dest);
@@ -126,7 +126,7 @@ export class TargetFile {
       if (content !== undefined) checkFormat(this.#resource, content, sealed !== undefined);
     }
     if (current.inSync || content === undefined || (noop && !keepStageFile)) return file;
-    if (this.#resource.createFolders) await createFolder(place.dest);
+    if (this.#resource.createFolders && current.content === undefined) await createFolder(place.dest);
     const staged = sealed === undefined ? place : { ...place, mode: mode ?? this.#modeForSecrets(current) };
     const path = await stageFile(staged, current, noop ? (sealed ?? content) : content);
     if (noop) {

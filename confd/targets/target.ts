@@ -77,7 +77,14 @@ export async function createFolder(dest: string): Promise<void> {
  * and counts as different.
  */
 export async function inspectTarget(resource: TargetPlace, wanted: Buffer | undefined): Promise<TargetState> {
-  const reloadPending = await exists(markerPath(resource.dest));
+  const [state, reloadPending] = await Promise.all([readTarget(resource, wanted), exists(markerPath(resource.dest))]);
+  return { ...state, reloadPending };
+}
+
+async function readTarget(
+  resource: TargetPlace,
+  wanted: Buffer | undefined,
+): Promise<Omit<TargetState, 'reloadPending'>> {
   const nothing = {
     inSync: wanted === undefined,
     content: undefined,
@@ -85,7 +92,6 @@ export async function inspectTarget(resource: TargetPlace, wanted: Buffer | unde
     uid: undefined,
     gid: undefined,
     modifiedMs: undefined,
-    reloadPending,
   };
   let file: FileHandle;
   try {
@@ -107,7 +113,7 @@ export async function inspectTarget(resource: TargetPlace, wanted: Buffer | unde
       (resource.uid === undefined || resource.uid === stat.uid) &&
       (resource.gid === undefined || resource.gid === stat.gid);
     const { uid, gid, mtimeMs: modifiedMs } = stat;
-    return { inSync, content, mode, uid, gid, modifiedMs, reloadPending };
+    return { inSync, content, mode, uid, gid, modifiedMs };
   } finally {
     await file.close();
   }
@@ -126,8 +132,7 @@ export async function stageFile(
   const path = join(dirname(resource.dest), `.${basename(resource.dest)}.${random()}`);
   const file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   try {
-    await file.writeFile(content);
-    const stat = await file.stat();
+    const [stat] = await Promise.all([file.stat(), file.writeFile(content)]);
     // By default, the owner of the existing file is kept, which only root can do.
     const keepOwner = process.geteuid?.() === 0;
     const uid = resource.uid ?? (keepOwner ? current.uid : undefined) ?? stat.uid;

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { v8Flags } from '../../server/programs/serve/v8-settings.ts';
+import { v8Flags } from '../../server/programs/v8-settings.ts';
 
 describe('the settings of V8', () => {
   it('are known to this Node.js, and can be changed while it runs', () => {

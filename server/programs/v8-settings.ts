@@ -1,9 +1,11 @@
-/** Settings of V8's garbage collector and compiler for a process that is a member of the store and nothing else. */
+/** Settings of V8's garbage collector and compiler, for a process that runs only a member or only a renderer. */
 import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 
-/** Each flag with its value for a calm load, and for a full one if that differs. */
-const SETTINGS: readonly (readonly [name: string, calm: number | false, busy?: number])[] = [
+/** A flag with its value for a calm load, and for a full one if that differs. */
+type Setting = readonly [name: string, calm: number | false, busy?: number];
+
+const MEMBER_SETTINGS: readonly Setting[] = [
   // Under a calm load, V8 collects the whole heap whenever it has grown by a tenth: every three seconds at 2,000 puts
   // a second, and each time requests are slow for 50 ms. This is the growth that V8 itself allows under a full load.
   ['heap-growing-percent', 300],
@@ -16,16 +18,24 @@ const SETTINGS: readonly (readonly [name: string, calm: number | false, busy?: n
   ...(Number.parseInt(process.versions.v8, 10) < 12 ? [['interrupt-budget', 6_000, 67_584] as const] : []),
 ];
 
+// While thousands of templates load, V8 would let the heap grow to several times its live size.
+const RENDERER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 80]];
+
 /** The share of time in which the event loop works, from which the load is no longer calm. */
 const BUSY_SHARE = 0.7;
 const LOAD_INTERVAL_MS = 100;
 
 /** The flags to set, without those that the operator has given to Node.js. */
-export function v8Flags(nodeArguments: readonly string[], isBusy: boolean): string[] {
+export function v8Flags(nodeArguments: readonly string[], isBusy: boolean, settings = MEMBER_SETTINGS): string[] {
   const given = nodeArguments.join(' ').replaceAll('_', '-');
-  return SETTINGS.filter(([name]) => !given.includes(name)).map(([name, calm, busy = calm]) =>
-    calm === false ? `--no-${name}` : `--${name}=${isBusy ? busy : calm}`,
-  );
+  return settings
+    .filter(([name]) => !given.includes(name))
+    .map(([name, calm, busy = calm]) => (calm === false ? `--no-${name}` : `--${name}=${isBusy ? busy : calm}`));
+}
+
+/** To be called when the renderer's modules are loaded, because V8 rejects cached code once a flag has changed. */
+export function tuneV8ForRenderer(): void {
+  for (const flag of v8Flags(process.execArgv, false, RENDERER_SETTINGS)) setFlagsFromString(flag);
 }
 
 /** To be called when the member has started, because V8 refuses cached code once a flag has changed. */
