@@ -38,7 +38,7 @@ export function decodeRows(piece: Uint8Array): StateRow[] | RosterError {
     rows = decode(StateRows, piece).rows;
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    return otherError(GrpcStatus.DATA_LOSS, `a part of the snapshot is damaged: ${error.message}`, { cause: error });
+    return otherError(GrpcStatus.DATA_LOSS, `a snapshot chunk is damaged: ${error.message}`, { cause: error });
   }
   for (const row of rows) {
     const bucket = BUCKETS[row.bucket];

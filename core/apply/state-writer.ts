@@ -70,7 +70,7 @@ export class StagedWriter implements StateWriter {
     if (rows instanceof RosterError) return rows;
     for (const { bucket, key, value } of rows) {
       const place = placeOf(bucket, key);
-      if (place <= this.#last) return otherError(GrpcStatus.DATA_LOSS, 'the rows of the snapshot are out of order');
+      if (place <= this.#last) return otherError(GrpcStatus.DATA_LOSS, 'the snapshot rows are out of order');
       this.#last = place;
       this.backend.put(BUCKETS[bucket]!, key, value);
       this.#openBytes += key.length + value.length + ROW_OVERHEAD_BYTES;
@@ -86,7 +86,7 @@ export class StagedWriter implements StateWriter {
     this.backend.commit((error) => {
       this.#waitingBytes -= bytes;
       if (error === undefined) return;
-      const text = `a snapshot cannot be stored: ${error.message}`;
+      const text = `cannot store the snapshot: ${error.message}`;
       this.#failure ??= otherError(GrpcStatus.INTERNAL, text, { cause: error });
     });
   }
@@ -98,13 +98,14 @@ export class StagedWriter implements StateWriter {
       const { index, term, conf, ...agreed } = readApplied(this.backend);
       release = agreed.release;
       if (index !== point.index || term !== point.term) {
-        const text = `a snapshot of entry ${point.index}, term ${point.term}, holds the state of entry ${index}, term ${term}`;
+        const text =
+          `the snapshot is at entry ${index} (term ${term}), ` + `expected entry ${point.index} (term ${point.term})`;
         return otherError(GrpcStatus.DATA_LOSS, text);
       }
       if (conf.voters.length > 0 && !bytesEqual(encode(ConfState, conf), encode(ConfState, point.conf))) {
         return otherError(
           GrpcStatus.DATA_LOSS,
-          `the snapshot of entry ${index} has another configuration than the leader announced`,
+          `the membership in the snapshot at entry ${index} differs from the membership the leader announced`,
         );
       }
     } catch (error) {

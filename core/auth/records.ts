@@ -21,7 +21,7 @@ export interface AuthRecords {
 /** Throws a RosterError DATA_LOSS when a row is damaged. */
 export function readRecords(backend: Backend): AuthRecords {
   const enabled = backend.get('auth', ENABLED);
-  if (enabled !== undefined && enabled.length !== 1) throw damaged('the auth switch');
+  if (enabled !== undefined && enabled.length !== 1) throw damaged('the auth enabled flag');
   const users: User[] = [];
   backend.scan('authUsers', '', undefined, (key, value) => {
     users.push(readRow(User, key, value, 'a user'));

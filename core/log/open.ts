@@ -176,7 +176,7 @@ function* verifiedTail(disk: LogDisk, { segments, tail }: Recovered): Generator<
     yield slice;
   }
   if (crc !== tail.crc) {
-    const text = `write-ahead log: ${name} has changed since it was read: the disk cannot be trusted`;
+    const text = `write-ahead log: ${name} changed after it was read: the disk may be faulty`;
     throw new RosterError('Corrupt', GrpcStatus.DATA_LOSS, text);
   }
 }

@@ -190,7 +190,7 @@ class Recovery {
     } catch (error) {
       if (!(error instanceof Error) || error instanceof AssertionError) throw error;
       const name = segmentName(number);
-      return logDamage('unreadable', name, 0, `the file ${name} cannot be read: ${error.message}`);
+      return logDamage('unreadable', name, 0, `cannot read ${name}: ${error.message}`);
     }
   }
 
@@ -203,11 +203,11 @@ class Recovery {
       return logDamage('wrong-size', name, bytes.length, `${name} is only ${bytes.length} bytes long`);
     }
     if (header.version > FORMAT_VERSION) {
-      const text = `${name} has format version ${header.version}; this Roster knows ${FORMAT_VERSION} and older`;
+      const text = `${name} has format version ${header.version}, but this build supports up to ${FORMAT_VERSION}`;
       return logDamage('newer-version', name, 0, text);
     }
     if (header.sizeBytes !== bytes.length) {
-      const text = `${name} is ${bytes.length} bytes long, but was made with ${header.sizeBytes}`;
+      const text = `${name} is ${bytes.length} bytes long, but its header specifies ${header.sizeBytes}`;
       return logDamage('wrong-size', name, Math.min(header.sizeBytes, bytes.length), text);
     }
     const { clusterId, memberId } = header.identity;
@@ -235,7 +235,7 @@ class Recovery {
     if (inconsistent !== undefined) return inconsistent;
     const expected = this.#expected;
     if (expected === undefined) {
-      const why = 'although it was durable: older files were released after it';
+      const why = 'although it had been synced to disk: older log files have already been removed';
       const text = `the record at byte ${run.end} of ${segment.name} is damaged, ${why}`;
       return logDamage('damaged-record', segment.name, run.end, text);
     }
@@ -293,7 +293,7 @@ class Recovery {
   /** Replays a frame with the expected number. Returns what is wrong with it, as the end of a sentence. */
   #accept({ header, payload }: WholeFrame): string | undefined {
     if (this.#expected !== undefined && header.chain !== this.#expected.chain)
-      return 'does not continue the one before';
+      return 'does not follow the previous record';
     this.#expected = expectedAfter(header);
     return this.#replay.apply(header, payload);
   }
@@ -322,12 +322,14 @@ class Recovery {
   #contradiction(segment: LoadedSegment, named: boolean, found: { offset: number; sequence: number }): LogDamage {
     const later = `record ${found.sequence} at byte ${found.offset} of ${segment.name}`;
     if (!named) {
-      const text = `the header of ${segment.name} is damaged: ${later} is readable`;
+      const text = `the header of ${segment.name} is damaged, but ${later} is readable`;
       return logDamage('damaged-header', segment.name, 0, text);
     }
     const { name } = this.#last!;
     const { end } = this.#lastRun;
-    const text = `record ${this.#expected!.sequence} at byte ${end} of ${name} is damaged: ${later}, written later, is readable`;
+    const text =
+      `record ${this.#expected!.sequence} at byte ${end} of ${name} is damaged, ` +
+      `but ${later}, written later, is readable`;
     return logDamage('damaged-record', name, end, text);
   }
 

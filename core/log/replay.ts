@@ -22,7 +22,7 @@ export class Replay {
   /** Replays a frame. Returns what is wrong with it, as the end of a sentence, or undefined. */
   apply({ kind, refilling }: FrameHeader, payload: Uint8Array): string | undefined {
     const decoded = decodePayload(payload);
-    if (decoded === undefined) return 'does not parse although its checksum holds';
+    if (decoded === undefined) return 'has a valid checksum but cannot be parsed';
     const { state, entries } = decoded;
     // If a frame overwrites entries from before the first frame, those entries had been released when it was written.
     const before = state.prevIndex < this.prevIndex;
@@ -36,12 +36,12 @@ export class Replay {
     this.frameIndexMax = 0;
     for (const entry of entries) {
       if (entry.index <= this.prevIndex || entry.index > this.lastIndex + 1) {
-        return `holds entry ${entry.index}, which does not follow entry ${this.lastIndex}`;
+        return `contains entry ${entry.index}, which does not follow entry ${this.lastIndex}`;
       }
       if (entry.index <= this.lastIndex) this.entries.length = entry.index - this.prevIndex - 1;
       const termBefore = this.entries.at(-1)?.term ?? this.prevTerm;
       if (entry.term < termBefore) {
-        return `holds entry ${entry.index} of term ${entry.term}, which is lower than the ${termBefore} before it`;
+        return `contains entry ${entry.index} with term ${entry.term}, lower than the previous term ${termBefore}`;
       }
       this.entries.push(entry);
       this.frameIndexMax = Math.max(this.frameIndexMax, entry.index);

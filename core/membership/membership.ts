@@ -47,7 +47,7 @@ export class Membership {
     const removed = new Set<bigint>();
     backend.scan('members', '', undefined, (key, value) => {
       const member = readMember(value);
-      if (member === undefined || idKey(member.ID) !== key) throw damaged('a member');
+      if (member === undefined || idKey(member.ID) !== key) throw damaged('member');
       members.push(member);
       return true;
     });
@@ -200,7 +200,7 @@ function idKey(id: bigint): ByteString {
 }
 
 function readId(key: ByteString): bigint {
-  if (key.length !== 8) throw damaged('the id of a removed member');
+  if (key.length !== 8) throw damaged('removed member');
   let id = 0n;
   for (let i = 0; i < 8; i++) id = (id << 8n) | BigInt(key.charCodeAt(i));
   return id;
@@ -216,5 +216,5 @@ function readMember(value: Uint8Array): Member | undefined {
 }
 
 function damaged(what: string): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt record of ${what}`);
+  return otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt ${what} record`);
 }

@@ -169,7 +169,7 @@ export class Compaction {
     if (value === undefined) return NEVER_COMPACTED;
     const mark = revisionIn(value);
     if (mark === undefined) {
-      throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: ${name} is not a revision`);
+      throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: ${name} is not a valid revision`);
     }
     return mark.main;
   }

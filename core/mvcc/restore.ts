@@ -61,7 +61,7 @@ class Restoring {
   /** Adds one row to the index. */
   row({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }: LentRow): void {
     const at = revisionIn(keyBytes, keyStart, keyEnd);
-    if (at === undefined) throw damaged('the key of a pair is not a revision');
+    if (at === undefined) throw damaged('a key-value record has an invalid revision');
     // A put and a delete have different row keys, but a revision occurs only once.
     if (at.main === this.last.main && at.sub === this.last.sub) throw damaged(`revision ${at.main} occurs twice`);
     this.last = at;
@@ -76,7 +76,7 @@ class Restoring {
     // Of a row without a pair (see keyOfPair), only the revision is used.
     const belongs = modified === at.main || (key === '' && modified === 0);
     const entry = belongs ? this.#space.restorePut(key, at, created, version, bytes) : undefined;
-    if (entry === undefined) throw damaged(`the pair at revision ${at.main} is inconsistent`);
+    if (entry === undefined) throw damaged(`the key-value pair at revision ${at.main} is inconsistent`);
     this.#lease(entry, lease);
   }
 
@@ -93,7 +93,7 @@ function headOf(value: Uint8Array, end: number, { main }: Revision): PairHead {
     return pairHead(value, end);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    throw damaged(`the pair at revision ${main} cannot be read`);
+    throw damaged(`the key-value pair at revision ${main} cannot be read`);
   }
 }
 

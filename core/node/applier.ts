@@ -111,7 +111,7 @@ function readable<T>(entry: Entry, read: (entry: Entry) => T): T | RosterError {
     if (!(error instanceof RosterError)) throw error;
     return otherError(
       GrpcStatus.DATA_LOSS,
-      `entry ${entry.index} of the log holds no request that this version understands: ${error.message}`,
+      `log entry ${entry.index} contains a request that this version cannot decode: ${error.message}`,
       { cause: error },
     );
   }

@@ -12,12 +12,14 @@ export function walFailure(error: Error): RosterError {
   if (isDiskFull(error))
     return otherError(
       GrpcStatus.RESOURCE_EXHAUSTED,
-      `the disk of the write-ahead log is full (${error.message}): free some space and start again; nothing acknowledged is lost`,
+      `the write-ahead log disk is full (${error.message}): ` +
+        'free up space and restart the member; no acknowledged writes were lost',
       { cause: error },
     );
   return otherError(
     GrpcStatus.DATA_LOSS,
-    `the write-ahead log could not be written (${error.message}): the member stops, because a failed write must not be tried again`,
+    `the write-ahead log could not be written (${error.message}): ` +
+      'the member is stopping because a failed write cannot be retried safely',
     { cause: error },
   );
 }
@@ -26,18 +28,27 @@ export function walFailure(error: Error): RosterError {
 export function backendFailure(error: Error): RosterError {
   return otherError(
     isDiskFull(error) ? GrpcStatus.RESOURCE_EXHAUSTED : GrpcStatus.DATA_LOSS,
-    `the database could not be written (${error.message}): the member stops; at the next start the write-ahead log makes up for it`,
+    `the database could not be written (${error.message}): ` +
+      'the member is stopping and will recover from the write-ahead log on restart',
     { cause: error },
   );
 }
 
 /** This member and its cluster contradict each other. The remedy depends on the server around the node. */
 export function contradictionFailure({ kind, leader, index, lastIndex }: Contradiction): RosterError {
-  const name = `member ${leader.toString(16)}`;
+  const name = `the leader (member ${leader.toString(16)})`;
   const texts = {
-    logWentBack: `the log of this member ends at entry ${lastIndex}, but it has acknowledged entries up to ${index} to ${name}, which leads: its data directory is an old copy, was restored from a snapshot alone, or lies on a disk that has lost confirmed writes`,
-    unknownToLeader: `this member holds entry ${index} as committed, but ${name}, which leads, does not: this member was restored from a snapshot alone, or most others were started with old copies of their data directories and have lost writes`,
-    twoLeaders: `${name} leads in the same term as this member: one that voted has forgotten its vote, because it was started with an old copy of its data directory`,
+    logWentBack:
+      `this member's log ends at entry ${lastIndex}, but it previously acknowledged entries up to ${index} ` +
+      `to ${name}: the data directory is an old copy, was restored from a snapshot without the rest of the cluster, ` +
+      'or is on a disk that lost synced writes',
+    unknownToLeader:
+      `this member has committed entry ${index}, but ${name} has not: ` +
+      'either this member was restored from a snapshot without the rest of the cluster, ' +
+      'or most other members were started with old copies of their data directories and have lost writes',
+    twoLeaders:
+      `member ${leader.toString(16)} and this member are both leaders in the same term: ` +
+      'a member voted twice because it was started with an old copy of its data directory',
   };
   return otherError(GrpcStatus.DATA_LOSS, texts[kind]);
 }

@@ -146,7 +146,10 @@ export class FollowerRequests {
     else
       reply({
         error: peerError(
-          otherError(GrpcStatus.UNIMPLEMENTED, 'unknown question: the member that asks runs a newer version'),
+          otherError(
+            GrpcStatus.UNIMPLEMENTED,
+            'unknown request type: the requesting member is running a newer version',
+          ),
         ),
       });
   }

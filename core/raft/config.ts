@@ -95,17 +95,20 @@ export function checkRestored(restored: Restored): RosterError | undefined {
     );
   if (appliedIndex > lastIndex)
     return lost(
-      `the log on disk ends at entry ${lastIndex}, but the stored state includes entry ${appliedIndex}: log and state do not belong together`,
+      `the log on disk ends at entry ${lastIndex}, but the stored state includes entry ${appliedIndex}: ` +
+        'the log and the state do not match',
     );
   if (appliedIndex < firstIndex - 1)
     return lost(
-      `the stored state ends at entry ${appliedIndex}, but the log on disk begins at entry ${firstIndex}: entries between them are missing`,
+      `the stored state ends at entry ${appliedIndex}, but the log on disk begins at entry ${firstIndex}: ` +
+        'the entries in between are missing',
     );
   let term = restored.prevTerm;
   for (const [offset, entry] of entries.entries()) {
     if (entry.index !== firstIndex + offset || entry.term < term)
       return lost(
-        `the log on disk holds entry ${entry.index} of term ${entry.term} where entry ${firstIndex + offset} of term ${term} or later belongs`,
+        `the log on disk has entry ${entry.index} (term ${entry.term}), ` +
+          `expected entry ${firstIndex + offset} (term ${term} or later)`,
       );
     term = entry.term;
   }

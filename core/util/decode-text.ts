@@ -47,7 +47,7 @@ function refuseOutsideComments(bytes: Uint8Array, strict: InstanceType<typeof Te
     try {
       strict.decode(content);
     } catch {
-      throw new Error(`line ${line} is not UTF-8: save the file in that encoding`);
+      throw new Error(`line ${line} is not valid UTF-8: save the file as UTF-8`);
     }
     begin = end + 1;
   }

@@ -251,7 +251,7 @@ export class WatchStream implements WatcherStream {
     if (this.#watchers.size + this.#ended.size >= most)
       return `etcdserver: too many watches on one stream (limit ${most})`;
     if (this.#hub.watchersBytes + WATCHER_BYTES + key.length + end.length > this.#hub.limits.watchersBytesMax) {
-      return 'etcdserver: the watches of all clients need too much memory: use another member, or watch a prefix instead of many keys';
+      return 'etcdserver: watch memory limit reached: use another member, or watch a prefix instead of many keys';
     }
     return undefined;
   }
@@ -362,7 +362,7 @@ export class WatchStream implements WatcherStream {
     if (this.#closed) return undefined;
     if (this.#blocked && ++this.#unreadAnswers > this.#hub.limits.unreadAnswersMax) {
       this.close();
-      return otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client does not read its responses');
+      return otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client is not reading its responses');
     }
     this.#send(response);
     return undefined;

@@ -35,7 +35,7 @@ export class Reader {
 
   /** Reads one varint into `low` and `high`. */
   varint(): void {
-    if (this.at >= this.end) throw this.fail('the message ends inside an integer');
+    if (this.at >= this.end) throw this.fail('truncated integer');
     const byte = this.bytes[this.at]!;
     this.high = 0;
     if (byte < 0x80) {
@@ -50,7 +50,7 @@ export class Reader {
     let low = 0;
     let high = 0;
     for (let shift = 0; ; shift += 7) {
-      if (at >= end) throw this.fail('the message ends inside an integer');
+      if (at >= end) throw this.fail('truncated integer');
       const byte = bytes[at++]!;
       const bits = byte & 0x7f;
       if (shift < 28) low |= bits << shift;
@@ -58,7 +58,7 @@ export class Reader {
         low |= bits << 28;
         high = bits >>> 4;
       } else high |= bits << (shift - 32);
-      if (shift === 63 && byte > 1) throw this.fail('an integer longer than 64 bits');
+      if (shift === 63 && byte > 1) throw this.fail('integer longer than 64 bits');
       if (byte < 0x80) break;
     }
     this.at = at;
@@ -69,7 +69,7 @@ export class Reader {
   /** Reads the next tag: field number * 8 + wire type. */
   tag(): number {
     this.varint();
-    if (this.high !== 0 || this.low < 8) throw this.fail('an impossible field number');
+    if (this.high !== 0 || this.low < 8) throw this.fail('invalid field number');
     return this.low;
   }
 
@@ -122,7 +122,7 @@ export class Reader {
   /** Reads a length, and returns where that block ends. */
   block(): number {
     this.varint();
-    if (this.high !== 0 || this.low > this.end - this.at) throw this.fail('a length past the end');
+    if (this.high !== 0 || this.low > this.end - this.at) throw this.fail('length exceeds the message size');
     return this.at + this.low;
   }
 
@@ -144,7 +144,7 @@ export class Reader {
   text(): string {
     const stop = this.block();
     const text = utf8ToText(this.bytes, this.at, stop);
-    if (text === undefined) throw this.fail('text that is not UTF-8');
+    if (text === undefined) throw this.fail('invalid UTF-8');
     this.at = stop;
     return text;
   }
@@ -155,11 +155,11 @@ export class Reader {
     else if (wireType === WireType.LENGTH) this.at = this.block();
     else if (wireType === WireType.FIXED64) this.#advance(8);
     else if (wireType === WireType.FIXED32) this.#advance(4);
-    else throw this.fail(`wire type ${wireType}, which proto3 does not have,`);
+    else throw this.fail(`unsupported wire type ${wireType}`);
   }
 
   #advance(size: number): void {
-    if (size > this.end - this.at) throw this.fail('a length past the end');
+    if (size > this.end - this.at) throw this.fail('length exceeds the message size');
     this.at += size;
   }
 }

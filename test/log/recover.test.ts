@@ -135,7 +135,7 @@ describe('the end of the log', () => {
       const verdict = damaged(disk);
       expect(verdict).toMatchObject({ reason: 'damaged-record', file: FIRST, offset: at(3) });
       expect(verdict.message).toBe(
-        `record 3 at byte ${at(3)} of ${FIRST} is damaged: record 4 at byte ${at(4)} of ${FIRST}, written later, is readable`,
+        `record 3 at byte ${at(3)} of ${FIRST} is damaged, but record 4 at byte ${at(4)} of ${FIRST}, written later, is readable`,
       );
       expect(damageError(verdict)).toMatchObject({ code: 'Corrupt', message: `write-ahead log: ${verdict.message}` });
     }
@@ -250,7 +250,7 @@ describe('a start after a failed sync', () => {
         errors.push(failure?.message);
       });
       disk.settle();
-      expect(errors.at(-1)).toContain('has changed since it was read');
+      expect(errors.at(-1)).toContain('changed after it was read');
       expect(disk.size(FIRST)).toBe(4096);
     }
   });
@@ -518,7 +518,7 @@ describe('contradictions', () => {
       { prev: [3, 2] as const, chain: 12345 },
     ];
     expect(damaged(crafted(frames))).toMatchObject({ reason: 'inconsistent' });
-    expect(damaged(crafted(frames)).message).toContain('does not continue the one before');
+    expect(damaged(crafted(frames)).message).toContain('does not follow the previous record');
   });
 
   it('entries whose indexes or terms do not continue the log are damage', () => {

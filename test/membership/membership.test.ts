@@ -135,14 +135,14 @@ describe('membership', () => {
   });
 
   it.each([
-    ['members', 'x', 'a member'],
-    ['members', '\0\0\0\0\0\0\0\x01', 'a member'],
-    ['members_removed', 'x', 'the id of a removed member'],
+    ['members', 'x', 'member'],
+    ['members', '\0\0\0\0\0\0\0\x01', 'member'],
+    ['members_removed', 'x', 'removed member'],
   ] as const)('refuses a damaged row in %s', (bucket, key, what) => {
     const f = new Fixture();
     f.backend.put(bucket, key, Buffer.from([0xff]));
     const restore = () => f.membership.restore();
     expect(restore).toThrow(RosterError);
-    expect(restore).toThrow(`the store is damaged: corrupt record of ${what}`);
+    expect(restore).toThrow(`the store is damaged: corrupt ${what} record`);
   });
 });

@@ -47,7 +47,7 @@ describe('a store is refused when', () => {
 
   it('the key of a row is not a revision', () => {
     backend.put('key', 'x', pair('b', 3));
-    expect(refusal().message).toBe('the store is damaged: the key of a pair is not a revision');
+    expect(refusal().message).toBe('the store is damaged: a key-value record has an invalid revision');
   });
 
   it('a revision occurs twice', () => {
@@ -57,25 +57,25 @@ describe('a store is refused when', () => {
 
   it('a pair cannot be read', () => {
     backend.put('key', revisionKey(3, 0), Buffer.from([0x0a, 0x80]));
-    expect(refusal().message).toBe('the store is damaged: the pair at revision 3 cannot be read');
+    expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 3 cannot be read');
     backend.put('key', revisionKey(3, 0), pair('b', 3));
     backend.put('key', tombstoneKey(4, 0), Buffer.from([0x0a, ...new Uint8Array(20).fill(0xff)]));
-    expect(refusal().message).toBe('the store is damaged: the pair at revision 4 cannot be read');
+    expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 4 cannot be read');
   });
 
   it('a pair names another revision than its row', () => {
     backend.put('key', revisionKey(3, 0), pair('b', 4));
-    expect(refusal().message).toBe('the store is damaged: the pair at revision 3 is inconsistent');
+    expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 3 is inconsistent');
   });
 
   it('a key is created while it exists', () => {
     backend.put('key', revisionKey(3, 0), pair('a', 3));
-    expect(refusal().message).toBe('the store is damaged: the pair at revision 3 is inconsistent');
+    expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 3 is inconsistent');
   });
 
   it.each(['scheduledCompactRev', 'finishedCompactRev'])('its %s is not a revision', (name) => {
     backend.put('meta', name, Buffer.from('abc'));
-    expect(refusal().message).toBe(`the store is damaged: ${name} is not a revision`);
+    expect(refusal().message).toBe(`the store is damaged: ${name} is not a valid revision`);
   });
 });
 

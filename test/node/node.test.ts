@@ -85,7 +85,7 @@ describe('starting', () => {
     bench.node.start();
     bench.settle();
     expect(bench.fatal.map((error) => error.message)).toEqual([
-      expect.stringMatching(/entry 1 of the log holds no request that this version understands/),
+      expect.stringMatching(/log entry 1 contains a request that this version cannot decode/),
     ]);
   });
 });
@@ -436,7 +436,7 @@ describe('a failed write', () => {
     bench.turn();
     bench.wal.fail(new Error('EIO: i/o error, fdatasync'));
     expect(outcomes).toEqual(['Stopped', 'Stopped']);
-    expect(bench.fatal.map((error) => error.message)).toEqual([expect.stringMatching(/must not be tried again/)]);
+    expect(bench.fatal.map((error) => error.message)).toEqual([expect.stringMatching(/cannot be retried safely/)]);
     bench.put('c', outcomes);
     bench.read(outcomes);
     bench.turn();
@@ -459,7 +459,7 @@ describe('a failed write', () => {
     bench.put('a', []);
     bench.turn();
     bench.wal.fail(Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' }));
-    expect(bench.fatal[0]!.message).toMatch(/disk of the write-ahead log is full .* free some space and start again/);
+    expect(bench.fatal[0]!.message).toMatch(/write-ahead log disk is full .* free up space and restart the member/);
   });
 });
 

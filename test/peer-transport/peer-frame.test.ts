@@ -25,7 +25,7 @@ describe('frames', () => {
       Buffer.from([0x0a, 0x7f]),
     ]);
     expect(() => decodeFrame(frame, 2)).toThrow('frame with more than 2 messages');
-    expect(() => decodeFrame(frame, 3)).toThrow(/a length past the end/);
+    expect(() => decodeFrame(frame, 3)).toThrow(/length exceeds the message size/);
     expect(decodeFrame(frame.subarray(0, -2), 2)).toHaveLength(2);
   });
 

@@ -390,9 +390,9 @@ describe('5.4 Safety', () => {
     expect(checkRestored(lost)?.message).toMatch(/ends at entry 1, but entries up to 2 were committed/);
     expect(() => new Raft(raftConfig(1n, VOTERS), lost)).toThrow(/acknowledged writes are missing/);
     expect(checkRestored({ ...FRESH, appliedIndex: 1 })?.code).toBe('Other');
-    expect(checkRestored({ ...FRESH, firstIndex: 5, prevTerm: 1, appliedIndex: 3 })?.message).toMatch(/between them/);
-    expect(checkRestored({ ...FRESH, entries: [entry(1, 2), entry(2, 1)] })?.message).toMatch(/entry 2 of term 1/);
-    expect(checkRestored({ ...FRESH, entries: [entry(2, 1)] })?.message).toMatch(/where entry 1/);
+    expect(checkRestored({ ...FRESH, firstIndex: 5, prevTerm: 1, appliedIndex: 3 })?.message).toMatch(/in between/);
+    expect(checkRestored({ ...FRESH, entries: [entry(1, 2), entry(2, 1)] })?.message).toMatch(/entry 2 \(term 1\)/);
+    expect(checkRestored({ ...FRESH, entries: [entry(2, 1)] })?.message).toMatch(/expected entry 1/);
   });
 });
 

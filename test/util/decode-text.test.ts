@@ -24,7 +24,7 @@ describe('decodeText()', () => {
   it('refuses another encoding with the line number, but accepts it in a comment', () => {
     const latin1 = (value: string) => Buffer.from(value, 'latin1');
     expect(() => decodeText(latin1('a: 1\nname: größe # x\n'))).toThrow(
-      'line 2 is not UTF-8: save the file in that encoding',
+      'line 2 is not valid UTF-8: save the file as UTF-8',
     );
     expect(decodeText(latin1('# größe\na: 1 # für alle'))).toBe('# gr\uFFFD\uFFFDe\na: 1 # f\uFFFDr alle');
   });

@@ -36,7 +36,7 @@ describe('a slow client', () => {
     expect(stream.requestProgress()).toBeUndefined();
     const error = stream.cancel(1n);
     expect(error).toBeInstanceOf(RosterError);
-    expect(error?.message).toContain('does not read');
+    expect(error?.message).toContain('is not reading');
     expect(stream.closed).toBe(true);
     expect(sink.take()).toEqual(['0@1 created', '1@1 created', '0@1 canceled', '-1@1']);
     expect(h.machine.hub.counts.streams).toBe(0);

@@ -99,13 +99,10 @@ describe('creating a watch', () => {
     for (const { stream } of [one, two, one, two]) stream.create(watch('a'));
     expect([one.sink.take().length, two.sink.take()]).toEqual([
       2,
-      [
-        '0@1 created',
-        expect.stringContaining('created canceled (etcdserver: the watches of all clients need too much'),
-      ],
+      ['0@1 created', expect.stringContaining('created canceled (etcdserver: watch memory limit reached')],
     ]);
     two.stream.create(watch('k'.repeat(2000)));
-    expect(two.sink.take()[0]).toContain('need too much memory');
+    expect(two.sink.take()[0]).toContain('watch memory limit reached');
     one.stream.cancel(0n);
     two.stream.create(watch('a'));
     expect(two.sink.take()).toEqual(['1@1 created']);

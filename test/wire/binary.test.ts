@@ -251,8 +251,8 @@ describe('decode', () => {
   });
 
   it('refuses a nested value that extends beyond its message', () => {
-    expect(failure(() => decode(Event, hex('1202 0a05 6161616161'))).message).toContain('past the end');
-    expect(failure(() => decode(WatchCreateRequest, hex('2a01 80 01'))).message).toContain('inside an integer');
+    expect(failure(() => decode(Event, hex('1202 0a05 6161616161'))).message).toContain('exceeds the message size');
+    expect(failure(() => decode(WatchCreateRequest, hex('2a01 80 01'))).message).toContain('truncated integer');
   });
 
   it('accepts messages nested up to the limit, and refuses deeper ones', () => {
