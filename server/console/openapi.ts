@@ -13,7 +13,7 @@ const TOKEN = {
   in: 'header',
   required: true,
   schema: { type: 'string' },
-  description: 'The token of /console/api/session. Its cookie must be sent, too.',
+  description: 'The token returned by /console/api/session. The session cookie is also required.',
 };
 const query = (name: string, description: string, schema: Json = { type: 'string' }): Json => ({
   name,
@@ -25,36 +25,39 @@ const query = (name: string, description: string, schema: Json = { type: 'string
 const MEMBER = {
   type: 'object',
   properties: {
-    id: text('Hexadecimal ID.'),
-    name: text('Name.'),
-    address: text('Where clients reach it.'),
+    id: text('Member ID in hexadecimal.'),
+    name: text('Member name.'),
+    address: text('Address that clients connect to.'),
     role: { enum: ['leader', 'follower', 'learner'] },
     reachable: { type: 'boolean' },
-    silentSince: orNull('integer', 'Since when it has not answered, in milliseconds since 1970; null if unknown.'),
-    behind: orNull('integer', 'Log entries that it has not applied yet.'),
-    bytes: orNull('integer', 'Size of its store.'),
-    diskMs: orNull('number', 'The 99th percentile of durable writes in the last minute.'),
-    upSeconds: orNull('integer', 'Time since its start.'),
-    release: text('Its release of Roster; empty if it is unknown.'),
-    commit: text('The commit from which it was built.'),
+    silentSince: orNull('integer', 'When the member became unreachable, in Unix milliseconds. Null if unknown.'),
+    behind: orNull('integer', 'Number of log entries the member has not yet applied.'),
+    bytes: orNull('integer', 'Store size on this member, in bytes.'),
+    diskMs: orNull('number', '99th percentile disk sync latency over the last minute, in milliseconds.'),
+    upSeconds: orNull('integer', 'Uptime in seconds.'),
+    release: text('Roster version the member is running. Empty if unknown.'),
+    commit: text('Commit the member was built from.'),
   },
 };
 const SAMPLE = {
   type: 'object',
-  description: 'Five seconds of the member that answers.',
+  description: 'A five-second load sample from the responding member.',
   properties: {
     reads: number('Reads per second.'),
     writes: number('Writes per second.'),
-    p50: orNull('number', 'Median duration in milliseconds.'),
-    p99: orNull('number', '99th percentile in milliseconds.'),
-    disk: orNull('number', '99th percentile of durable writes to the log.'),
+    p50: orNull('number', 'Median request latency in milliseconds.'),
+    p99: orNull('number', '99th percentile request latency in milliseconds.'),
+    disk: orNull('number', '99th percentile sync latency of the write-ahead log.'),
   },
 };
 
-const FAILED = { description: 'What failed.', ...json({ error: text('What failed.'), code: text('For programs.') }) };
+const FAILED = {
+  description: 'Error details.',
+  ...json({ error: text('Error message.'), code: text('Machine-readable error code.') }),
+};
 
 function operation(summary: string, answer: Json, more: Json = {}): Json {
-  const responses = { 200: { description: 'Done.', ...answer }, default: FAILED };
+  const responses = { 200: { description: 'Success.', ...answer }, default: FAILED };
   return { summary, tags: ['console'], security: [{}], parameters: [TOKEN], ...more, responses };
 }
 
@@ -63,59 +66,59 @@ function ranges(description: string): Json {
   return {
     type: 'array',
     items: range,
-    description: `${description} Each item has the first key and the end in base64; null: there is no end.`,
+    description: `${description} Each item is a base64-encoded start and end key. A null end means no upper bound.`,
   };
 }
 
-const NEW_TOKEN = json({ token: text('The next value of X-Roster-Token.') });
+const NEW_TOKEN = json({ token: text('New value for the X-Roster-Token header.') });
 
 export const CONSOLE_PATHS: Json = {
   '/console/api/session': {
     get: operation(
-      'Starts a session, or tells who uses it. All requests below /console/api need its cookie and its token.',
+      'Starts a session or returns the current one. Requests under /console/api require the session cookie and token.',
       json({
-        token: text('For the header X-Roster-Token.'),
-        auth: { type: 'boolean', description: 'Whether the store has users.' },
-        user: orNull('string', 'The user of the session.'),
-        expired: { type: 'boolean', description: 'Whether the login of the session has ended other than by a logout.' },
-        root: { type: 'boolean', description: 'Whether the user may do everything.' },
-        reads: ranges('What the user may read.'),
-        writes: ranges('What the user may change.'),
-        readOnly: orNull('string', 'Why nothing can be changed: `flag` or `remote`.'),
-        name: text('What people call the store: the value of the key /_roster/name.'),
-        member: text('Name of the member that answers.'),
-        memberId: text('Its hexadecimal ID.'),
-        clusterId: text('Hexadecimal ID of the cluster.'),
-        version: text('Version of Roster.'),
+        token: text('Value for the X-Roster-Token header.'),
+        auth: { type: 'boolean', description: 'Whether authentication is enabled.' },
+        user: orNull('string', 'The logged-in user.'),
+        expired: { type: 'boolean', description: 'Whether the login has expired or been revoked.' },
+        root: { type: 'boolean', description: 'Whether the user has full access.' },
+        reads: ranges('Key ranges the user can read.'),
+        writes: ranges('Key ranges the user can write.'),
+        readOnly: orNull('string', 'Why the console is read-only: `flag` or `remote`.'),
+        name: text('Display name of the cluster, from the /_roster/name key.'),
+        member: text('Name of the responding member.'),
+        memberId: text('ID of the responding member, in hexadecimal.'),
+        clusterId: text('Cluster ID in hexadecimal.'),
+        version: text('Roster version.'),
       }),
       { parameters: [] },
     ),
   },
   '/console/api/answering': {
     get: operation(
-      'How many of the members that vote answer. Needs no login.',
-      json({ all: number('Members that vote.'), answering: number('Those that answer.') }),
+      'Returns the number of reachable voting members. Does not require authentication.',
+      json({ all: number('Number of voting members.'), answering: number('Number of reachable voting members.') }),
     ),
   },
   '/console/api/login': {
-    post: operation('Logs in as a user of the store.', NEW_TOKEN, {
-      requestBody: json({ name: text('User.'), password: text('Password.') }),
+    post: operation('Logs in with a username and password.', NEW_TOKEN, {
+      requestBody: json({ name: text('Username.'), password: text('Password.') }),
     }),
   },
-  '/console/api/logout': { post: operation('Forgets the user of the session.', NEW_TOKEN) },
+  '/console/api/logout': { post: operation('Logs out the current user.', NEW_TOKEN) },
   '/console/api/cluster': {
     get: operation(
-      'The members, alarms and size of the store, and the load of the last 15 minutes.',
+      'Returns the members, alarms, store size, and load over the last 15 minutes.',
       json({
         members: { type: 'array', items: MEMBER },
         quorum: {
           type: 'object',
           properties: {
-            accepts: { type: 'boolean', description: 'Whether changes can be made through this member.' },
-            voters: number('Members that vote.'),
-            answering: number('Those of them that answer.'),
-            needed: number('How many must answer.'),
-            since: orNull('integer', 'Since when no changes can be made, in milliseconds since 1970.'),
+            accepts: { type: 'boolean', description: 'Whether this member can accept writes.' },
+            voters: number('Number of voting members.'),
+            answering: number('Number of reachable voting members.'),
+            needed: number('Number of voting members required for quorum.'),
+            since: orNull('integer', 'When writes became unavailable, in Unix milliseconds.'),
           },
         },
         alarms: { type: 'array', items: { type: 'string' } },
@@ -123,8 +126,8 @@ export const CONSOLE_PATHS: Json = {
           type: 'object',
           properties: {
             keys: number('Number of keys.'),
-            bytes: number('Size of the store.'),
-            quota: number('Limit on the size; 0: none.'),
+            bytes: number('Store size in bytes.'),
+            quota: number('Storage quota in bytes, or 0 if unlimited.'),
             firstRevision: number('Earliest revision that can be read.'),
           },
         },
@@ -134,38 +137,39 @@ export const CONSOLE_PATHS: Json = {
   },
   '/console/api/search': {
     get: operation(
-      'Finds text in keys and values. Sends one line for each match, and one at the end.',
+      'Searches keys and values. Streams one line per match, followed by a summary line.',
       content('application/x-ndjson', {
         type: 'object',
         properties: {
           key: text('The key in base64.'),
-          before: text('The value before the match.'),
-          match: text('The match, if it is in the value.'),
-          after: text('The value after the match.'),
-          searched: number('Last line: the number of searched keys.'),
-          more: { type: 'boolean', description: 'Last line: whether there are more matches.' },
-          error: text('Last line: why the search ended early.'),
+          before: text('The part of the value before the match.'),
+          match: text('The matching text, if the match is in the value.'),
+          after: text('The part of the value after the match.'),
+          searched: number('Number of keys searched. Summary line only.'),
+          more: { type: 'boolean', description: 'Whether there are more matches. Summary line only.' },
+          error: text('Why the search stopped early. Summary line only.'),
         },
       }),
       {
         parameters: [
           TOKEN,
           {
-            ...query('q', 'Words that the key or the value has, in any order; quotes keep words together.'),
+            ...query('q', 'Words to find in the key or value, in any order. Use quotes to match a phrase.'),
             required: true,
           },
-          query('in', 'Where to search; `both` by default.', { enum: ['keys', 'values', 'both'] }),
+          query('in', 'Where to search. Defaults to `both`.', { enum: ['keys', 'values', 'both'] }),
           { ...query('regex', 'Treats `q` as a regular expression.', { type: 'boolean' }), allowEmptyValue: true },
-          query('prefix', 'Base64: searches only keys that begin with it.'),
+          query('prefix', 'Limits the search to keys under this base64-encoded prefix.'),
         ],
       },
     ),
   },
   '/console/api/live': {
     get: operation(
-      'A WebSocket for watches. Its first message is {"token":"..."}, the others are WatchRequests; at most ten times ' +
-        'a second it gets {"responses":[WatchResponse,...]}, and {"revision":N} when the store has changed. With "newest":N beside ' +
-        'a create_request, each message has at most the latest N events of that watch, and "skipped" counts the others.',
+      'Opens a WebSocket for watches. Send {"token":"..."} first, then WatchRequest messages. Up to ten times ' +
+        'per second, the server sends {"responses":[WatchResponse,...]}, and {"revision":N} if the store changed. ' +
+        'Add "newest":N next to a create_request to limit each message to the latest N events for that watch. ' +
+        'The "skipped" field counts the omitted events.',
       {},
       { parameters: [] },
     ),

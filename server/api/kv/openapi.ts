@@ -19,27 +19,28 @@ const list = (items: Json): Json => ({ type: 'array', items });
 const BASE64 = {
   type: 'string',
   const: 'base64',
-  description: 'Present if the field beside it is base64 because it is not UTF-8.',
+  description: 'Present when the corresponding field is base64-encoded because it is not valid UTF-8.',
 };
 const LEASE = text('Hexadecimal ID of the lease that the key is attached to.');
-const REVISION = integer('Revision of the store for this response.');
+const REVISION = integer('Store revision for this response.');
 
 const AUTHOR = {
   anyOf: [ref('Author'), { type: 'null' }],
-  description: 'Who made the change; null if nothing is known of it.',
+  description: 'Author of the change, or null if none was recorded.',
 };
 
 const SCHEMAS: Json = {
   Author: object(
     {
       time: { type: 'string', format: 'date-time', description: 'When the leader accepted the change.' },
-      name: text('The user, or the name that the client gave itself.'),
+      name: text('The authenticated user, or the name supplied by the client.'),
       kind: {
         type: 'string',
         enum: ['unknown', 'user', 'claimed', 'lease'],
-        description: 'claimed: nothing proves the name. lease: the store deleted the key, because its lease expired.',
+        description:
+          '`claimed` means the name is unverified. `lease` means the key was deleted when its lease expired.',
       },
-      reason: text('Why, if the client gave a reason.'),
+      reason: text('Reason for the change, if the client provided one.'),
     },
     ['time', 'kind'],
   ),
@@ -49,7 +50,7 @@ const SCHEMAS: Json = {
         object(
           {
             type: { enum: ['put', 'delete'] },
-            key: text('As in Pair.'),
+            key: text('The key, base64-encoded if keyEncoding is present.'),
             keyEncoding: BASE64,
             modRevision: integer('Revision of the change.'),
             author: AUTHOR,
@@ -57,20 +58,20 @@ const SCHEMAS: Json = {
           ['type', 'key', 'modRevision', 'author'],
         ),
       ),
-      next: text('Cursor of the next page.'),
+      next: text('Cursor for the next page.'),
       revision: REVISION,
     },
     ['changes', 'revision'],
   ),
   Error: object(
     {
-      error: text('What failed.'),
-      code: text('Error code for programs.'),
-      hint: text('What to do.'),
-      compactRevision: integer('With Compacted: the earliest revision that can be read.'),
+      error: text('Error message.'),
+      code: text('Machine-readable error code.'),
+      hint: text('Suggested fix.'),
+      compactRevision: integer('For Compacted errors, the earliest revision that can be read.'),
       modRevision: {
         type: ['integer', 'null'],
-        description: 'With ConditionFailed: the revision of the key; null if it does not exist.',
+        description: 'For ConditionFailed errors, the current revision of the key, or null if the key does not exist.',
       },
       revision: REVISION,
     },
@@ -78,13 +79,13 @@ const SCHEMAS: Json = {
   ),
   Pair: object(
     {
-      key: text('Text, or base64 if keyEncoding is present.'),
+      key: text('The key, base64-encoded if keyEncoding is present.'),
       keyEncoding: BASE64,
-      value: text('Text, or base64 if valueEncoding is present.'),
+      value: text('The value, base64-encoded if valueEncoding is present.'),
       valueEncoding: BASE64,
       createRevision: integer('Revision that created the key.'),
-      modRevision: integer('Revision of the last put: the ETag.'),
-      version: integer('Number of puts since the key was created.'),
+      modRevision: integer('Revision of the last write. Also used as the ETag.'),
+      version: integer('Number of writes since the key was created.'),
       lease: LEASE,
       author: AUTHOR,
     },
@@ -93,24 +94,24 @@ const SCHEMAS: Json = {
   List: object(
     {
       kvs: list(ref('Pair')),
-      count: integer('Number of keys in the whole list, from the cursor on.'),
-      more: { type: 'boolean', description: 'Whether there are more entries than the limit.' },
-      next: text('Cursor of the next page.'),
+      count: integer('Total number of matching keys, starting at the cursor.'),
+      more: { type: 'boolean', description: 'Whether more entries are available beyond the limit.' },
+      next: text('Cursor for the next page.'),
       revision: REVISION,
     },
     ['count', 'revision'],
   ),
   Child: object(
     {
-      name: text('Name below the prefix; a group ends with the delimiter.'),
+      name: text('Name relative to the prefix. Group names end with the delimiter.'),
       nameEncoding: BASE64,
-      key: text('Only for a key: its full name.'),
+      key: text('The full key. Omitted for groups.'),
       keyEncoding: BASE64,
-      prefix: text('Only for a group: the common prefix of its keys.'),
+      prefix: text('Prefix shared by the keys in the group. Groups only.'),
       prefixEncoding: BASE64,
-      path: text('Path for a request.'),
-      modRevision: integer('Only for a key.'),
-      keys: integer('Only for a group: the number of its keys.'),
+      path: text('URL path for requesting this entry.'),
+      modRevision: integer('Revision of the last write. Omitted for groups.'),
+      keys: integer('Number of keys in the group. Groups only.'),
     },
     ['name', 'path'],
   ),
@@ -118,18 +119,18 @@ const SCHEMAS: Json = {
     {
       children: list(ref('Child')),
       more: { type: 'boolean' },
-      next: text('Cursor of the next page.'),
+      next: text('Cursor for the next page.'),
       revision: REVISION,
     },
     ['children', 'more', 'revision'],
   ),
   Put: object(
     {
-      key: text('As in Pair.'),
+      key: text('The key, base64-encoded if keyEncoding is present.'),
       keyEncoding: BASE64,
-      revision: integer('Revision of this change: the new ETag.'),
+      revision: integer('Revision of this change. Also used as the new ETag.'),
       lease: LEASE,
-      ttl: integer('Granted seconds.'),
+      ttl: integer('Granted TTL in seconds.'),
       prev: { anyOf: [ref('Pair'), { type: 'null' }] },
     },
     ['key', 'revision'],
@@ -145,16 +146,16 @@ const SCHEMAS: Json = {
   WatchMessage: object(
     {
       type: { type: 'string', enum: ['watching', 'events', 'progress', 'keep-alive', 'compacted', 'failed'] },
-      revision: integer('All changes up to this revision have been sent; continue with ?rev= one higher.'),
+      revision: integer('All changes up to this revision have been sent. To resume, set ?rev to this value plus 1.'),
       author: AUTHOR,
-      from: integer('With watching: the first revision that is sent.'),
+      from: integer('In `watching` messages, the revision the watch starts from.'),
       events: list({
         allOf: [ref('Pair'), object({ type: { enum: ['put', 'delete'] }, prev: ref('Pair') }, ['type'])],
       }),
-      compactRevision: integer('With compacted: the earliest revision from which a watch can continue.'),
-      error: text('What failed.'),
-      code: text('Error code for programs.'),
-      hint: text('What to do.'),
+      compactRevision: integer('In `compacted` messages, the earliest revision a watch can resume from.'),
+      error: text('Error message.'),
+      code: text('Machine-readable error code.'),
+      hint: text('Suggested fix.'),
     },
     ['type'],
   ),
@@ -162,10 +163,10 @@ const SCHEMAS: Json = {
 
 const HEADERS: Json = {
   ETag: { description: 'The modRevision of the key, in quotes.', schema: { type: 'string' } },
-  'X-Roster-Revision': { description: 'The revision of the store.', schema: { type: 'integer' } },
+  'X-Roster-Revision': { description: 'The store revision.', schema: { type: 'integer' } },
 };
 
-const FAILED = { description: 'What failed and what to do.', content: json(ref('Error')) };
+const FAILED = { description: 'Error details and a suggested fix.', content: json(ref('Error')) };
 
 /** `{key}` may contain slashes, which OpenAPI cannot express. */
 const KEY = {
@@ -173,7 +174,7 @@ const KEY = {
   in: 'path',
   required: true,
   schema: { type: 'string' },
-  description: 'The key, percent-encoded byte by byte; slashes may stay. /kv//app is the key /app.',
+  description: 'The percent-encoded key. Slashes do not need to be encoded: /kv//app refers to the key /app.',
 };
 
 const header = (name: string, description: string): Json => ({
@@ -182,15 +183,15 @@ const header = (name: string, description: string): Json => ({
   description,
   schema: { type: 'string' },
 });
-const IF_MATCH = header('If-Match', 'Only if the key is at this revision; * means: if it exists.');
+const IF_MATCH = header('If-Match', 'Requires the key to be at this revision. Use * to require that the key exists.');
 const IF_NONE_MATCH = header(
   'If-None-Match',
-  'Only if the key is not at this revision; * means: if it does not exist.',
+  'Requires the key not to be at this revision. Use * to require that the key does not exist.',
 );
 
 const SIGNATURE = [
-  header('X-Roster-Author', 'Who makes the change, if nobody has logged in. Percent-encoded UTF-8.'),
-  header('X-Roster-Reason', 'Why, in one line. Percent-encoded UTF-8.'),
+  header('X-Roster-Author', 'Author name to record for unauthenticated requests, in percent-encoded UTF-8.'),
+  header('X-Roster-Reason', 'One-line reason for the change, in percent-encoded UTF-8.'),
 ];
 
 function parametersOf(uses: readonly Use[]): Json[] {
@@ -216,16 +217,16 @@ function keyPath(): Json {
     parameters: [KEY],
     get: {
       operationId: 'get',
-      summary: 'The value of a key; with parameters a list, the children, or a watch.',
+      summary: 'Reads a key. Use query parameters to list keys, list children, or watch for changes.',
       parameters: [
         ...parametersOf(['read', 'list', 'children', 'history', 'watch']),
         IF_MATCH,
         IF_NONE_MATCH,
-        header('Last-Event-ID', 'With watch: goes on after this revision.'),
+        header('Last-Event-ID', 'Resumes a watch after this revision.'),
       ],
       responses: {
         200: {
-          description: 'The value unchanged, or the requested list or watch.',
+          description: 'The raw value, or the requested list or watch.',
           headers: HEADERS,
           content: {
             'text/plain': value,
@@ -241,22 +242,28 @@ function keyPath(): Json {
     },
     head: {
       operationId: 'head',
-      summary: 'The headers of GET.',
+      summary: 'Returns the same headers as GET, without the value.',
       parameters: parametersOf(['read']),
-      responses: { 200: { description: 'The key exists.', headers: HEADERS }, default: { description: 'See GET.' } },
+      responses: {
+        200: { description: 'The key exists.', headers: HEADERS },
+        default: { description: 'Same error statuses as GET.' },
+      },
     },
     put: {
       operationId: 'put',
-      summary: 'Stores the body unchanged.',
+      summary: 'Stores the raw request body as the value of the key.',
       parameters: [...parametersOf(['put']), IF_MATCH, IF_NONE_MATCH, ...SIGNATURE],
       requestBody: { content: { '*/*': value } },
-      responses: { 200: { description: 'Stored.', headers: HEADERS, content: json(ref('Put')) }, default: FAILED },
+      responses: {
+        200: { description: 'The value was stored.', headers: HEADERS, content: json(ref('Put')) },
+        default: FAILED,
+      },
     },
     delete: {
       operationId: 'delete',
-      summary: 'Deletes a key, or with prefix all keys that begin with it.',
+      summary: 'Deletes a key. With ?prefix, deletes all keys under the prefix.',
       parameters: [...parametersOf(['delete', 'delete-prefix']), IF_MATCH, IF_NONE_MATCH, ...SIGNATURE],
-      responses: { 200: { description: 'Done.', content: json(ref('Deleted')) }, default: FAILED },
+      responses: { 200: { description: 'Success.', content: json(ref('Deleted')) }, default: FAILED },
     },
   };
 }
@@ -266,7 +273,7 @@ function rootPath(): Json {
   return {
     get: {
       operationId: 'getAll',
-      summary: 'Lists, counts or watches all keys, or lists the first level.',
+      summary: 'Lists, counts, or watches all keys, or lists the top-level children.',
       parameters: parametersOf(['list', 'children', 'history', 'watch']),
       responses: {
         200: {
@@ -278,17 +285,17 @@ function rootPath(): Json {
     },
     delete: {
       operationId: 'deleteAll',
-      summary: 'Deletes every key, with ?prefix&all.',
+      summary: 'Deletes every key. Requires ?prefix&all.',
       parameters: [...parametersOf(['delete-prefix']), ...SIGNATURE],
-      responses: { 200: { description: 'Done.', content: json(ref('Deleted')) }, default: FAILED },
+      responses: { 200: { description: 'Success.', content: json(ref('Deleted')) }, default: FAILED },
     },
   };
 }
 
 const PROBES: readonly (readonly [path: string, summary: string, type: string])[] = [
-  ['/health', 'Whether this member is healthy: it has a leader, no alarm, and reads succeed.', 'application/json'],
-  ['/livez', 'Whether this member is alive.', 'text/plain'],
-  ['/readyz', 'Whether this member can serve requests.', 'text/plain'],
+  ['/health', 'Checks that this member has a leader, has no active alarms, and can serve reads.', 'application/json'],
+  ['/livez', 'Liveness probe. Checks that this member is alive.', 'text/plain'],
+  ['/readyz', 'Readiness probe. Checks that this member can serve requests.', 'text/plain'],
 ];
 
 function probePath(summary: string, type: string): Json {
@@ -297,7 +304,10 @@ function probePath(summary: string, type: string): Json {
     get: {
       summary,
       security: [{}],
-      responses: { 200: { description: 'Yes.', ...answer }, 503: { description: 'No; the body says why.' } },
+      responses: {
+        200: { description: 'The check passed.', ...answer },
+        503: { description: 'The check failed. The response body contains the reason.' },
+      },
     },
   };
 }
@@ -305,7 +315,7 @@ function probePath(summary: string, type: string): Json {
 function gatewayPath(rpc: string): Json {
   return {
     post: {
-      summary: `The RPC ${rpc.slice(1)} as JSON: docs/json-gateway.md.`,
+      summary: `Calls the ${rpc.slice(1)} RPC with a JSON request. See docs/json-gateway.md.`,
       tags: ['gateway'],
       requestBody: { content: json({ type: 'object' }) },
       responses: { 200: { description: 'The response, or a stream of responses.', content: json({ type: 'object' }) } },
@@ -330,14 +340,14 @@ export function openApiDocument({ gateway, morePaths = {} }: OpenApiOptions): Js
     info: {
       title: 'Roster',
       version: ROSTER_VERSION,
-      description: 'Keys over plain HTTP. docs/http.md has an example of each request.',
+      description: 'Read, write, and watch keys over HTTP. See docs/http.md for examples.',
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     servers: [{ url: '/' }],
     security: [{}, { basic: [] }, { bearer: [] }, { certificate: [] }],
     tags: [
-      { name: 'gateway', description: "etcd's RPCs as JSON." },
-      { name: 'console', description: 'What the web console needs besides.' },
+      { name: 'gateway', description: 'JSON gateway for the etcd gRPC API.' },
+      { name: 'console', description: 'Additional endpoints used by the web console.' },
     ],
     paths: {
       '/kv/{key}': keyPath(),
@@ -350,8 +360,11 @@ export function openApiDocument({ gateway, morePaths = {} }: OpenApiOptions): Js
       schemas: SCHEMAS,
       securitySchemes: {
         basic: { type: 'http', scheme: 'basic' },
-        bearer: { type: 'http', scheme: 'bearer', description: `A token of ${rpcs.authenticate.http[0]}, or a JWT.` },
-        certificate: { type: 'mutualTLS', description: 'The common name is the user.' },
+        bearer: { type: 'http', scheme: 'bearer', description: `A token from ${rpcs.authenticate.http[0]}, or a JWT.` },
+        certificate: {
+          type: 'mutualTLS',
+          description: 'The common name in the client certificate is used as the username.',
+        },
       },
     },
   };

@@ -7,7 +7,7 @@ import type { Hono } from 'hono';
 import { shownArguments } from '../../config/secrets.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
-const NO_PROFILES = `Roster has no Go profiles. Profile the process with Node.js instead: kill -USR1 PID opens the inspector
+const NO_PROFILES = `Go profiles are not available. Use the Node.js tools instead: kill -USR1 PID opens the inspector
 on 127.0.0.1:9229 (chrome://inspect); node --cpu-prof and node --heap-prof write profiles at exit.
 `;
 

@@ -180,11 +180,11 @@ function problemMetrics(
   { problems, certificates }: Pick<MetricsSources, 'problems' | 'certificates'>,
 ): void {
   const { gauge } = plainMetrics(registry);
-  gauge('roster_member_problems', 'How many things are wrong with this member.', () => problems().length);
-  gauge('roster_member_problem', '1 for each thing that is wrong with this member.', () =>
+  gauge('roster_member_problems', 'Number of active problems on this member.', () => problems().length);
+  gauge('roster_member_problem', 'Set to 1 for each active problem on this member.', () =>
     problems().map(({ name, severity, text, remedy }) => ({ labels: { name, severity, text, remedy }, value: 1 })),
   );
-  gauge('roster_certificate_end_seconds', 'When each TLS certificate in use ends, as unix time.', () =>
+  gauge('roster_certificate_end_seconds', 'Expiration time of each TLS certificate in use, in Unix seconds.', () =>
     certificates().map(({ flag, toMs }) => ({ labels: { flag }, value: toMs / 1000 })),
   );
 }
@@ -216,7 +216,7 @@ function identity(registry: Registry, context: RpcContext, gates: ReadonlyMap<st
     ETCD_VERSION,
   );
   const build = [{ labels: { release: ROSTER_VERSION, commit: ROSTER_COMMIT }, value: 1 }];
-  gauge('roster_build_info', 'The release and the commit of Roster that are running.', () => build);
+  gauge('roster_build_info', 'Version and commit of the running Roster build.', () => build);
   gauge(
     'etcd_cluster_version',
     "Which version is running. 1 for 'cluster_version' label with current cluster version",

@@ -21,7 +21,7 @@ const READYZ_CHECKS: Readonly<Record<string, Check>> = {
     machine.alarms.list(AlarmType.values.CORRUPT).length > 0 ? 'alarm activated: CORRUPT' : '',
   linearizable_read: (context) => rangeError(context, false),
   // The quota does not matter here: reads go on, and every member refuses writes.
-  disk_space: ({ quota }) => (quota?.isDiskFull === true ? 'the disk is full: this member refuses writes' : ''),
+  disk_space: ({ quota }) => (quota?.isDiskFull === true ? 'the disk is full: this member is rejecting writes' : ''),
   non_learner: ({ isLearner }) => (isLearner() ? 'not supported for learner' : ''),
   serializable_read: (context) => rangeError(context, true),
 };

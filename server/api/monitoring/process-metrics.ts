@@ -19,7 +19,7 @@ export function processMetrics(registry: Registry): void {
   gauge('os_fd_limit', 'The file descriptor limit.', descriptorLimit);
   gauge('process_virtual_memory_bytes', 'Virtual memory size in bytes.', virtualMemory);
   gauge('nodejs_heap_size_total_bytes', 'Heap size of the process in bytes.', () => process.memoryUsage().heapTotal);
-  gauge('nodejs_heap_size_used_bytes', 'Used part of the heap in bytes.', () => process.memoryUsage().heapUsed);
+  gauge('nodejs_heap_size_used_bytes', 'Heap memory in use, in bytes.', () => process.memoryUsage().heapUsed);
 }
 
 /** Returns 0 on systems other than Linux. */

@@ -31,10 +31,10 @@ export function storeMetrics(
   const started = ({ path }: Rpc) => calls.get(path)?.started ?? 0;
 
   spaceMetrics(registry, context);
-  gauge('roster_disk_free_bytes', 'Free space on the disk of the database.', diskFreeBytes);
+  gauge('roster_disk_free_bytes', 'Free space on the database disk, in bytes.', diskFreeBytes);
   gauge(
     'roster_snapshot_sent_seconds',
-    'When a client last received a whole snapshot from this member, as unix time. Resets to 0 on start.',
+    'Unix time of the last completed snapshot download from this member. Resets to 0 on restart.',
     () => context.snapshots.sentAtMs / 1000,
   );
   counter('etcd_mvcc_put_total', 'Total number of puts seen by this member.', () => machine.store.changes.puts);
@@ -122,17 +122,17 @@ function spaceMetrics(registry: Registry, context: RpcContext): void {
     const bytesMax = context.quota?.bytesMax ?? -1;
     return bytesMax < 0 ? Number.POSITIVE_INFINITY : bytesMax;
   });
-  gauge('roster_store_live_bytes', 'Bytes of the current values of existing keys.', () => machine.store.bytes.live);
+  gauge('roster_store_live_bytes', 'Size of live data, excluding history, in bytes.', () => machine.store.bytes.live);
   gauge(
     'roster_store_history_bytes',
-    'Bytes of history that a compaction can free.',
+    'Size of the history that compaction can reclaim, in bytes.',
     () => machine.store.bytes.history,
   );
   gauge('roster_store_used_bytes', 'Bytes that count against the quota.', () => machine.usedBytes);
-  gauge('roster_db_file_bytes', 'Size of the database file.', () => machine.backend.size().total);
+  gauge('roster_db_file_bytes', 'Size of the database file in bytes.', () => machine.backend.size().total);
   gauge(
     'roster_db_file_in_use_bytes',
-    'Bytes of the database file that are not free pages.',
+    'Size of the database file excluding free pages, in bytes.',
     () => machine.backend.size().inUse,
   );
   gauge(
@@ -140,7 +140,7 @@ function spaceMetrics(registry: Registry, context: RpcContext): void {
     'The number of currently open read transactions',
     () => machine.backend.openViews,
   );
-  gauge('etcd_debugging_server_alarms', 'Active alarms: 1 for each member and alarm type.', () =>
+  gauge('etcd_debugging_server_alarms', 'Set to 1 for each active alarm, by member and alarm type.', () =>
     machine.alarms.list().map(({ memberID, alarm }) => ({
       labels: { server_id: memberID.toString(16), alarm_type: ALARM_NAMES.get(alarm) ?? String(alarm) },
       value: 1,

@@ -20,9 +20,13 @@ export function v2Metrics(registry: Registry, counts: V2Counts): void {
   const writes = (outcome: 'success' | 'fail') => () =>
     Object.entries(WRITES).map(([action, field]) => [action, counts[field][outcome]] as const);
   const reads = (outcome: 'success' | 'fail') => () => [['get', counts.gets[outcome]] as const];
-  byAction('etcd_debugging_store_reads_total', 'Reads through the v2 API.', reads('success'));
-  byAction('etcd_debugging_store_reads_failed_total', 'Reads through the v2 API that found nothing.', reads('fail'));
-  byAction('etcd_debugging_store_writes_total', 'Writes through the v2 API.', writes('success'));
-  byAction('etcd_debugging_store_writes_failed_total', 'Writes through the v2 API that were refused.', writes('fail'));
-  counter('etcd_debugging_store_expires_total', 'Nodes of the v2 API whose time ran out.', () => counts.expired);
+  byAction('etcd_debugging_store_reads_total', 'Total number of successful v2 API reads.', reads('success'));
+  byAction('etcd_debugging_store_reads_failed_total', 'Total number of failed v2 API reads.', reads('fail'));
+  byAction('etcd_debugging_store_writes_total', 'Total number of successful v2 API writes.', writes('success'));
+  byAction('etcd_debugging_store_writes_failed_total', 'Total number of failed v2 API writes.', writes('fail'));
+  counter(
+    'etcd_debugging_store_expires_total',
+    'Total number of expired v2 keys and directories.',
+    () => counts.expired,
+  );
 }

@@ -42,13 +42,13 @@ export function workMetrics(registry: Registry, measurements: Measurements): voi
     'The latency distributions of v2 apply called by backend.',
     () => [{ labels: applied, histogram: stages.apply }],
   );
-  one('roster_event_loop_lag_seconds', 'Delay of the event loop, sampled ten times per second.', loopLag);
+  one('roster_event_loop_lag_seconds', 'Event loop lag, sampled ten times per second.', loopLag);
   counter(
     'roster_event_loop_busy_seconds_total',
-    'Time in which the event loop was not idle.',
+    'Total time the event loop has been busy, in seconds.',
     () => performance.eventLoopUtilization().active / 1000,
   );
-  histogramMetric(registry, 'roster_stage_duration_seconds', 'Duration of the stages of writes, per batch.', () => [
+  histogramMetric(registry, 'roster_stage_duration_seconds', 'Duration of each write stage, per batch.', () => [
     { labels: { stage: 'turn' }, histogram: stages.turn },
     { labels: { stage: 'log' }, histogram: stages.log },
     { labels: { stage: 'commit' }, histogram: stages.commit },

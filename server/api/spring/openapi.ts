@@ -11,17 +11,17 @@ const path = (name: string, description: string): Json => ({
 });
 const query = (name: string, schema: Json, description: string): Json => ({ name, in: 'query', schema, description });
 
-const APP = path('app', 'The application.');
+const APP = path('app', 'Application name.');
 const NONE_MATCH: Json = {
   name: 'If-None-Match',
   in: 'header',
   schema: { type: 'string' },
-  description: 'The ETag of an earlier answer.',
+  description: 'The ETag from a previous response.',
 };
 const PARAMETERS = [
   NONE_MATCH,
-  query('wait', { type: 'integer', maximum: 300 }, 'Seconds to wait for a change, with If-None-Match.'),
-  query('resolvePlaceholders', { type: 'boolean' }, 'false: leaves the placeholders in the values as they are.'),
+  query('wait', { type: 'integer', maximum: 300 }, 'Seconds to wait for a change. Use with If-None-Match.'),
+  query('resolvePlaceholders', { type: 'boolean' }, 'Set to false to return values with placeholders unresolved.'),
 ];
 
 const operation = (summary: string, types: readonly string[]): Json => ({
@@ -29,9 +29,12 @@ const operation = (summary: string, types: readonly string[]): Json => ({
   tags: ['config'],
   parameters: PARAMETERS,
   responses: {
-    200: { description: 'The values.', content: Object.fromEntries(types.map((type) => [type, { schema: {} }])) },
-    304: { description: 'Nothing has changed.' },
-    default: { description: 'What failed.', content: { 'application/json': { schema: { type: 'object' } } } },
+    200: {
+      description: 'The configuration.',
+      content: Object.fromEntries(types.map((type) => [type, { schema: {} }])),
+    },
+    304: { description: 'The configuration has not changed.' },
+    default: { description: 'Error details.', content: { 'application/json': { schema: { type: 'object' } } } },
   },
 });
 
@@ -39,13 +42,13 @@ export const CONFIG_PATHS: Json = {
   '/config/{app}-{profile}.{format}': {
     parameters: [
       APP,
-      path('profile', '`default`, or the profiles with commas between them. The last has priority.'),
-      path('format', '`json`, `yaml` or `properties`.'),
+      path('profile', 'Comma-separated list of profiles, or `default`. Later profiles take precedence.'),
+      path('format', 'Output format: `json`, `yaml`, or `properties`.'),
     ],
-    get: operation('The merged configuration of an application.', ['application/json', 'text/plain']),
+    get: operation('Returns the merged configuration for an application.', ['application/json', 'text/plain']),
   },
   '/config/{app}/{profiles}': {
-    parameters: [APP, path('profiles', 'Profiles with commas between them.')],
-    get: operation("All sources, as Spring Cloud Config's server sends them.", ['application/json']),
+    parameters: [APP, path('profiles', 'Comma-separated list of profiles.')],
+    get: operation('Returns all property sources in Spring Cloud Config Server format.', ['application/json']),
   },
 };
