@@ -190,13 +190,14 @@ class Console {
       const host = hostOf(c);
       onRefused(host);
       return c.text(
-        `This server does not know the name ${JSON.stringify(host)}. Open the console by address, or add the name to --host-whitelist.\n`,
+        `Host ${JSON.stringify(host)} is not allowed. ` +
+          'Open the console by IP address, or add the hostname to --host-whitelist.\n',
         421,
       );
     }
     // Links from other sites may lead to the pages, but no other site may use the API.
     if (c.req.path.startsWith(`${API}/`) && isFromOtherSite(c)) {
-      return c.json({ error: 'refused a request from a page of another site', code: 'OtherSite' }, 403);
+      return c.json({ error: 'cross-origin requests are not allowed', code: 'OtherSite' }, 403);
     }
     return undefined;
   }
@@ -208,8 +209,8 @@ interface Answering {
 }
 
 const READ_ONLY = {
-  flag: 'the console is read-only: it was started with --console=read-only',
-  remote: 'the console is read-only: without users, it changes keys only from the machine that the store runs on',
+  flag: 'the console is read-only: the server was started with --console=read-only',
+  remote: 'the console is read-only: while authentication is disabled, changes are only allowed from localhost',
 };
 
 /** `message` is what earlier versions sent instead of `error`. */
@@ -220,7 +221,7 @@ function failed(c: Context, error: RosterError): Response {
 
 /** The page asks for its session again and repeats the request. */
 function badToken(c: Context): Response {
-  return c.json({ error: `the header ${REQUEST_TOKEN} does not belong to this session`, code: 'BadToken' }, 403);
+  return c.json({ error: `the ${REQUEST_TOKEN} header does not match this session`, code: 'BadToken' }, 403);
 }
 
 function parsed(text: string): Partial<Record<string, unknown>> | undefined {

@@ -63,6 +63,6 @@ export class Expressions {
 }
 
 function explained(error: Error): string {
-  if (error instanceof TookTooLong) return 'the expression takes too long on these texts: make it simpler';
-  return `the expression cannot be used on these texts (${error.message}): make it simpler`;
+  if (error instanceof TookTooLong) return 'the regular expression timed out: try a simpler pattern';
+  return `the regular expression failed (${error.message}): try a simpler pattern`;
 }

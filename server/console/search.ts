@@ -20,7 +20,7 @@ export const MATCHES_MAX = 500;
 const AROUND = 40;
 const QUERY_CHARS_MAX = 1000;
 const WORDS_MAX = 20;
-const TOO_MANY = 'too many searches by expression at the same time: wait a moment and try again';
+const TOO_MANY = 'too many concurrent regular expression searches: wait a moment and try again';
 
 /**
  * Serves `/search?q=TEXT&in=keys|values|both&regex&prefix=BASE64`. Each word has to be in the key or in the value, in any
@@ -32,14 +32,15 @@ export function mountSearch(app: Hono, own: OwnRpcs): void {
   app.get('/search', (c) => {
     const query = c.req.query('q') ?? '';
     if (query === '' || query.length > QUERY_CHARS_MAX) {
-      return c.json({ error: `q needs 1 to ${QUERY_CHARS_MAX} characters` }, 400);
+      return c.json({ error: `the search query (q) must be 1 to ${QUERY_CHARS_MAX} characters long` }, 400);
     }
     const isExpression = c.req.query('regex') !== undefined;
     const wrong = isExpression ? expressionError(query) : undefined;
     if (wrong !== undefined) return c.json({ error: wrong, code: 'BadExpression' }, 400);
     const prefix = toByteString(Buffer.from(c.req.query('prefix') ?? '', 'base64'));
     const words = isExpression ? [] : wordsOf(query);
-    if (words.length > WORDS_MAX) return c.json({ error: `q has more than ${WORDS_MAX} words` }, 400);
+    if (words.length > WORDS_MAX)
+      return c.json({ error: `the search query (q) is limited to ${WORDS_MAX} words` }, 400);
     const expression = isExpression ? expressions.search(query) : undefined;
     if (isExpression && expression === undefined) return c.json({ error: TOO_MANY, code: 'TooManySearches' }, 429);
     const finders = expression === undefined ? words.map((word) => new Word(word)) : [expression];

@@ -98,9 +98,9 @@ describe('passwords', () => {
     );
     expect(await compare(on, 'x')).toMatchObject({ code: 'RequestTooManyRequests' });
     leave[1]!();
-    expect(await answers[1]).toMatchObject({ message: 'the caller has cancelled' });
+    expect(await answers[1]).toMatchObject({ message: 'the client canceled the request' });
     leave[0]!();
-    expect(await answers[0]).toMatchObject({ message: 'the caller has cancelled' });
+    expect(await answers[0]).toMatchObject({ message: 'the client canceled the request' });
     expect(await answers[2]).toBe(false);
     for (const again of leave) again();
     expect(await compare(on, 'x'), 'later passwords are checked').toBe(false);

@@ -288,16 +288,16 @@ describe('JSON web tokens', () => {
 
 describe('--auth-token', () => {
   it.each([
-    ['', /neither/],
-    ['Simple', /neither/],
-    ['simple,x=1', /neither/],
-    ['jwt', /needs sign-method/],
-    ['jwt,sign-method=none', /not one of/],
-    ['jwt,sign-method=toString', /not one of/],
-    ['jwt,sign-method=RS256', /needs priv-key/],
+    ['', /expected "simple" or "jwt/],
+    ['Simple', /expected "simple" or "jwt/],
+    ['simple,x=1', /expected "simple" or "jwt/],
+    ['jwt', /requires sign-method/],
+    ['jwt,sign-method=none', /unsupported sign-method/],
+    ['jwt,sign-method=toString', /unsupported sign-method/],
+    ['jwt,sign-method=RS256', /requires priv-key/],
     ['jwt,sign-method=HS256,pub-key=x', /shared secret/],
-    ['jwt,sign-method=RS256,sign-method=RS256', /twice/],
-    ['jwt,sign-method=RS256,color=red', /takes/],
+    ['jwt,sign-method=RS256,sign-method=RS256', /more than once/],
+    ['jwt,sign-method=RS256,color=red', /jwt accepts/],
     ['jwt,sign-method=RS256,priv-key=/nonexistent', /nonexistent/],
     ['jwt,sign-method=RS256,priv-key=RSA,ttl=0s', /at least/],
     ['jwt,sign-method=ES256,priv-key=RSA', /cannot use a key of type rsa/],
@@ -317,7 +317,7 @@ describe('--auth-token', () => {
       return join(folder, name);
     };
     const [own, shared] = [save('rsa1024', privateKey, 'pkcs8'), save('rsa1024.pub', publicKey, 'spki')];
-    const why = `is an RSA key of 1024 bits, and ${method} needs at least 2048: make a new key`;
+    const why = `is a 1024-bit RSA key, but ${method} requires at least 2048 bits: generate a new key`;
     expect(() => readAuthToken(`jwt,sign-method=${method},priv-key=${own}`)).toThrow(`priv-key=${own} ${why}`);
     expect(() => readAuthToken(`jwt,sign-method=${method},pub-key=${shared}`)).toThrow(`pub-key=${shared} ${why}`);
   });
@@ -328,9 +328,9 @@ describe('--auth-token', () => {
       writeFileSync(secret, 's'.repeat(bytes));
       return readAuthToken(`jwt,sign-method=${method},priv-key=${secret}`) as JwtOptions;
     };
-    expect(() => read(0, 'HS256')).toThrow('the file is empty; it must hold the shared secret');
-    expect(weakSecret(read(8, 'HS256'))).toContain('8 bytes; HS256 is only safe with 32');
-    expect(weakSecret(read(32, 'HS512'))).toContain('32 bytes; HS512 is only safe with 64');
+    expect(() => read(0, 'HS256')).toThrow('the file is empty; it must contain the shared secret');
+    expect(weakSecret(read(8, 'HS256'))).toContain('8 bytes; use at least 32 random bytes for HS256');
+    expect(weakSecret(read(32, 'HS512'))).toContain('32 bytes; use at least 64 random bytes for HS512');
     expect(weakSecret(read(32, 'HS256'))).toBeUndefined();
     expect(weakSecret(jwt(`sign-method=RS256,priv-key=${files.rsa!}`))).toBeUndefined();
   });

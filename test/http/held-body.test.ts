@@ -25,5 +25,5 @@ it('frees its memory when the reader has stalled for a minute', async () => {
   expect(free).not.toHaveBeenCalled();
   vi.advanceTimersByTime(1);
   expect(free).toHaveBeenCalledOnce();
-  await expect(reader.read()).rejects.toThrow('the client read nothing for too long');
+  await expect(reader.read()).rejects.toThrow('timed out waiting for the client to read the response');
 });

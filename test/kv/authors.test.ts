@@ -68,8 +68,8 @@ describe('who, when and why over plain HTTP', () => {
     expect((await send(member.url, `/kv/c?at=${Date.now()}`)).text).toBe('new');
     expect(await get(`/kv/c?prefix&at=${written}`)).toMatchObject({ kvs: [{ value: 'old' }] });
     const early = await send(member.url, '/kv/c?at=2020-01-01T00:00:00Z');
-    expect([early.status, early.json.error]).toEqual([410, 'the state at 2020-01-01T00:00:00.000Z is not known']);
-    expect(early.json.hint).toMatch(/^The history begins at 2/);
+    expect([early.status, early.json.error]).toEqual([410, 'no history is available for 2020-01-01T00:00:00.000Z']);
+    expect(early.json.hint).toMatch(/^History starts at 2/);
     expect((await send(member.url, '/kv/c?at=yesterday')).json).toMatchObject({ code: 'BadParameter' });
     expect((await send(member.url, `/kv/c?at=${written}&rev=2`)).json).toMatchObject({ code: 'BadParameter' });
   });
@@ -84,6 +84,6 @@ describe('who, when and why over plain HTTP', () => {
   it('refuses a name that is too long', async () => {
     const { status, json } = await put('/kv/d', 'x', 'n'.repeat(129));
     expect(status).toBe(400);
-    expect(json.error).toBe('the metadata x-roster-author has 129 bytes, and the limit is 128: shorten the text');
+    expect(json.error).toBe('the x-roster-author header is too long: 129 bytes (limit 128)');
   });
 });

@@ -282,7 +282,7 @@ describe('WatchAnswer', () => {
     const lines = (await rig.response!.text()).trim().split('\n');
     expect(JSON.parse(lines.at(-1)!)).toMatchObject({
       type: 'failed',
-      error: expect.stringContaining('read nothing'),
+      error: expect.stringContaining('has not read any data'),
     });
     expect(lines.length).toBe(taken + 3);
   });
@@ -294,7 +294,7 @@ describe('WatchAnswer', () => {
     while (rig.send({ events: [rig.event(6, 'k', 300_000)] }));
     vi.advanceTimersByTime(30 + 299);
     expect(rig.over).toBe(1);
-    expect((await rig.response!.text()).trim().split('\n').at(-1)).toContain('read nothing');
+    expect((await rig.response!.text()).trim().split('\n').at(-1)).toContain('has not read any data');
     vi.runAllTimers();
     expect(rig.cuts).toBe(0);
   });

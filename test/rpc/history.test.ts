@@ -92,8 +92,8 @@ describe('the author of a change', () => {
   });
 
   it.each([
-    [AUTHOR_HEADER, 'n'.repeat(AUTHOR_BYTES_MAX + 1), /has 129 bytes, and the limit is 128/],
-    [REASON_HEADER, 'é'.repeat(REASON_BYTES_MAX / 2 + 1), /has 514 bytes, and the limit is 512/],
+    [AUTHOR_HEADER, 'n'.repeat(AUTHOR_BYTES_MAX + 1), /is too long: 129 bytes \(limit 128\)/],
+    [REASON_HEADER, 'é'.repeat(REASON_BYTES_MAX / 2 + 1), /is too long: 514 bytes \(limit 512\)/],
     [REASON_HEADER, 'two\nlines', /line break/],
   ])('refuses an invalid %s', (header, text, message) => {
     const result = rig.call(`${KV}/Put`, putRequest('a'), { [header]: encodeURIComponent(text) });

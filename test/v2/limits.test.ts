@@ -161,7 +161,7 @@ describe('form fields', () => {
     const none = new Map<string, string>();
     expect(readKeyRequest('GET', '/a'.repeat(500), none, 0)).toMatchObject({ kind: 'read' });
     expect(readKeyRequest('GET', '/a'.repeat(501), none, 0)).toMatchObject({ code: 209 });
-    expect(readKeyRequest('GET', '/\xff', none, 0)).toMatchObject({ code: 209, cause: 'the key is not UTF-8' });
+    expect(readKeyRequest('GET', '/\xff', none, 0)).toMatchObject({ code: 209, cause: 'the key is not valid UTF-8' });
   });
 });
 

@@ -116,7 +116,10 @@ function isFromOtherSite(c: Context): boolean {
 
 function otherSite(site: string): string {
   const allowed = originOf(site) ?? 'https://HOST';
-  return `This store has no users, so it refuses requests of web pages of other sites (${site}). To allow them, start it with --cors ${allowed}\n`;
+  return (
+    `Cross-origin request from ${site} rejected because authentication is disabled. ` +
+    `To allow it, start the server with --cors ${allowed}\n`
+  );
 }
 
 /** HTTP/2 requests reach the app only over TLS. */

@@ -17,7 +17,7 @@ export function heldBody(bytes: Uint8Array, free: () => void): ReadableStream<Ui
   const wait = (controller: ReadableStreamDefaultController<Uint8Array>) => {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      controller.error(new Error('the client read nothing for too long'));
+      controller.error(new Error('timed out waiting for the client to read the response'));
       free();
     }, STALL_MS_MAX);
   };

@@ -108,17 +108,25 @@ class KvHandler {
   #check(c: Context, { key }: Target, { use }: Parameters): void {
     const { webSocket } = (c.env ?? {}) as Connection;
     if (key === '' && (use === 'read' || use === 'put' || use === 'delete')) {
-      throw badRequest('EmptyKey', 'the path has no key', 'Name a key after /kv/, or add ?prefix to select all keys.');
+      throw badRequest(
+        'EmptyKey',
+        'missing key in path',
+        'Specify a key after /kv/, or add ?prefix to select all keys.',
+      );
     }
     if (webSocket === true && use !== 'watch') {
       throw badRequest(
         'BadParameter',
-        'a WebSocket can only watch',
-        'Add ?watch, or send the request without Upgrade.',
+        'WebSocket connections are only supported for watches',
+        'Add ?watch, or send the request without the Upgrade header.',
       );
     }
     if (c.req.raw.method === 'HEAD' && use !== 'read') {
-      throw badRequest('BadMethod', 'HEAD needs a single key', 'Use GET; with ?count it returns the number of keys.');
+      throw badRequest(
+        'BadMethod',
+        'HEAD requires a single key',
+        'Use GET instead. Add ?count to get the number of keys.',
+      );
     }
   }
 
@@ -167,7 +175,11 @@ class KvHandler {
     const time = parameters.text('at');
     if (time === undefined) return parameters;
     if (parameters.number('rev') !== undefined || parameters.text('cursor') !== undefined) {
-      throw badRequest('BadParameter', 'at cannot be combined with rev or cursor', 'Leave out one of them.');
+      throw badRequest(
+        'BadParameter',
+        'parameter "at" cannot be combined with "rev" or "cursor"',
+        'Remove one of the parameters.',
+      );
     }
     return parameters.atRevision(await revisionAt(this.#own, call, time));
   }

@@ -55,18 +55,18 @@ export async function revisionAt(own: OwnRpcs, call: KvCall, time: string): Prom
   if (!/^\d{4}-\d\d-\d\d|^\d+$/.test(time) || !(time_ms >= 0)) {
     throw badRequest(
       'BadParameter',
-      `the parameter at has the invalid value "${time}"`,
-      'Give a time like 2026-12-24T18:00:00Z, or milliseconds since 1970.',
+      `parameter "at" has an invalid value: "${time}"`,
+      'Use a timestamp such as 2026-12-24T18:00:00Z, or Unix time in milliseconds.',
     );
   }
   const { revision, first_time_ms: first } = await own.call(rpcs.revisionAt, call, { time_ms });
   if (revision > 0) return revision;
-  throw new HttpError(`the state at ${new Date(time_ms).toISOString()} is not known`, {
+  throw new HttpError(`no history is available for ${new Date(time_ms).toISOString()}`, {
     status: 410,
     code: 'Compacted',
     hint:
       first === 0 || first > time_ms
-        ? `The history begins ${first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`}.`
-        : 'A member of an older release kept no times then. Use rev instead.',
+        ? `History starts ${first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`}.`
+        : 'A member was running an older version that did not record timestamps. Use ?rev instead.',
   });
 }

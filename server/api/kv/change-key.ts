@@ -31,12 +31,12 @@ export async function readValue(c: Context, bytesMax: number): Promise<Uint8Arra
   const body = await readBody(c, bytesMax).catch((cause: unknown) => {
     throw new HttpError(
       'the request body is incomplete',
-      { status: 400, code: 'BadBody', hint: 'Send the request again.' },
+      { status: 400, code: 'BadBody', hint: 'Retry the request.' },
       { cause },
     );
   });
   if (!(body instanceof BodyTooLarge)) return body;
-  throw new HttpError(`the value is larger than ${bytesMax} bytes`, {
+  throw new HttpError(`the value exceeds the limit of ${bytesMax} bytes`, {
     status: 413,
     code: 'RequestTooLarge',
     hint: 'Store a smaller value, or raise --max-request-bytes.',
@@ -50,8 +50,8 @@ export function putKey(own: OwnRpcs, leases: TtlLeases, request: ChangeRequest, 
   if (ttlSeconds !== undefined && given !== undefined) {
     throw badRequest(
       'BadParameter',
-      'ttl and lease cannot be combined',
-      'Leave one of them out: ttl creates a lease of its own.',
+      'parameters "ttl" and "lease" cannot be combined',
+      'Use ?ttl to create a new lease, or ?lease to attach the key to an existing lease.',
     );
   }
   const put = { ...defaults(m.PutRequest), key, value, lease: given === undefined ? 0n : leaseOf(given) };
@@ -109,10 +109,10 @@ export async function deletePrefix(
   { call, key, parameters, conditions }: ChangeRequest,
 ): Promise<Response> {
   if (conditions.match !== undefined || conditions.noneMatch !== undefined) {
-    throw badRequest('BadHeader', 'If-Match and If-None-Match need a single key', 'Leave out ?prefix, or the header.');
+    throw badRequest('BadHeader', 'If-Match and If-None-Match require a single key', 'Remove ?prefix or the header.');
   }
   if (key === '' && !parameters.flag('all')) {
-    throw badRequest('BadParameter', 'this would delete all keys of the store', 'Add &all to confirm that.');
+    throw badRequest('BadParameter', 'this request would delete every key in the store', 'Add &all to confirm.');
   }
   const request = { ...defaults(m.DeleteRangeRequest), ...prefixRange(key) };
   const { header, deleted } = await own.call(rpcs.deleteRange, call, request);
@@ -146,8 +146,8 @@ function leaseOf(text: string): bigint {
   if (lease !== 0n) return lease;
   throw badRequest(
     'BadParameter',
-    `the parameter lease has the invalid value "${text}"`,
-    'Give the ID in hexadecimal, as rosterctl lease grant prints it.',
+    `parameter "lease" has an invalid value: "${text}"`,
+    'Use the hexadecimal lease ID, as printed by rosterctl lease grant.',
   );
 }
 

@@ -40,8 +40,8 @@ function matchOf(name: string, header: (name: string) => string | undefined): Ma
   if (tags.length > MATCHES_MAX || revisions.some((revision) => !Number.isSafeInteger(revision))) {
     throw badRequest(
       'BadHeader',
-      `the header ${name} is not an ETag of this server`,
-      `Send the ETag of a response, such as ${name}: "7", or *.`,
+      `invalid ETag in the ${name} header`,
+      `Send * or the ETag from a previous response, such as ${name}: "7".`,
     );
   }
   return revisions;
@@ -65,7 +65,11 @@ export function comparesOf(key: ByteString, { match, noneMatch }: Conditions): m
   if (match === '*') add(GREATER, CREATE, { create_revision: 0 });
   else if (match !== undefined) {
     if (match.length > 1)
-      throw badRequest('BadHeader', 'If-Match has more than one revision', 'Send only the one that you read.');
+      throw badRequest(
+        'BadHeader',
+        'If-Match contains more than one revision',
+        'Send only the revision you last read.',
+      );
     // Comparisons treat a missing key as mod_revision 0, which must not match `If-Match: "0"`.
     add(GREATER, CREATE, { create_revision: 0 });
     add(EQUAL, MOD, { mod_revision: match[0]! });

@@ -30,15 +30,15 @@ export function placeOf(parameters: Parameters, prefix: ByteString): Place {
   if (match === null || !Number.isSafeInteger(Number(match[1])) || !from.startsWith(prefix)) {
     throw badRequest(
       'BadParameter',
-      'the cursor does not belong to this list',
-      'Send `next` of the previous page, with the same path.',
+      'the cursor is not valid for this list',
+      'Use the `next` value from the previous page, and keep the same path.',
     );
   }
   if (revision !== undefined) {
     throw badRequest(
       'BadParameter',
-      'rev and cursor cannot be combined',
-      'Leave out rev: the cursor contains the revision.',
+      'parameters "rev" and "cursor" cannot be combined',
+      'Remove ?rev. The cursor already includes the revision.',
     );
   }
   return { revision: Number(match[1]), from };

@@ -30,36 +30,33 @@ export function badRequest(code: string, text: string, hint: string): HttpError 
   return new HttpError(text, { status: 400, code, hint });
 }
 
-const LOG_IN = 'Log in: curl -u USER:PASSWORD, or send the header Authorization: Bearer TOKEN.';
+const LOG_IN = 'Authenticate with curl -u USER:PASSWORD, or send an Authorization: Bearer TOKEN header.';
 const TRY_AGAIN = 'Try again, or use another member.';
 
 /** Status and hint of the store's errors. Errors that are not listed have the status of grpc-gateway. */
 const TABLE: Readonly<Record<string, readonly [status: number, hint: string]>> = {
-  EmptyKey: [400, 'Name a key after /kv/, or add ?prefix to select all keys.'],
-  Compacted: [410, 'Read without ?rev, or at a later revision.'],
-  FutureRev: [400, 'This revision does not exist yet: leave out ?rev to read the current one.'],
-  LeaseNotFound: [404, 'Grant the lease first, or give ?ttl=SECONDS instead.'],
-  LeaseTTLTooLarge: [400, 'The largest ttl is 9000000000 seconds.'],
-  NoSpace: [507, 'Delete keys, compact, or raise --quota-backend-bytes.'],
+  EmptyKey: [400, 'Specify a key after /kv/, or add ?prefix to select all keys.'],
+  Compacted: [410, 'Request a later revision, or omit ?rev to read the current revision.'],
+  FutureRev: [400, 'This revision does not exist yet. Omit ?rev to read the current revision.'],
+  LeaseNotFound: [404, 'Grant the lease first, or use ?ttl=SECONDS instead.'],
+  LeaseTTLTooLarge: [400, 'The maximum TTL is 9000000000 seconds.'],
+  NoSpace: [507, 'Delete keys, compact the history, or raise --quota-backend-bytes.'],
   RequestTooLarge: [413, 'Store a smaller value, or raise --max-request-bytes.'],
   RequestTooManyRequests: [429, 'Wait a moment and try again.'],
   UserEmpty: [401, LOG_IN],
   AuthFailed: [401, LOG_IN],
   InvalidAuthToken: [401, LOG_IN],
   AuthOldRevision: [401, LOG_IN],
-  PermissionDenied: [403, 'Ask for a role with a permission on these keys: rosterctl role grant-permission.'],
-  NotSupportedForLearner: [503, 'This member is a learner: use another one.'],
-  NoLeader: [
-    503,
-    `The cluster has no leader at the moment. ${TRY_AGAIN} ?serializable reads the state of this member.`,
-  ],
+  PermissionDenied: [403, 'Ask an administrator for access to these keys (rosterctl role grant-permission).'],
+  NotSupportedForLearner: [503, 'This member is a learner. Send the request to a voting member.'],
+  NoLeader: [503, `The cluster has no leader. ${TRY_AGAIN} Add ?serializable to read local data, which may be stale.`],
   LeaderChanged: [503, TRY_AGAIN],
-  Stopped: [503, 'This member is shutting down: use another one, or try again later.'],
+  Stopped: [503, 'This member is shutting down. Use another member, or try again later.'],
   Timeout: [503, TRY_AGAIN],
   TimeoutDueToLeaderFail: [503, TRY_AGAIN],
   TimeoutDueToConnectionLost: [503, TRY_AGAIN],
   TimeoutWaitAppliedIndex: [503, TRY_AGAIN],
-  Corrupt: [503, 'The data of the members differs: see rosterctl alarm list.'],
+  Corrupt: [503, 'Data is inconsistent between members. Run rosterctl alarm list for details.'],
 };
 
 export interface ErrorAnswer {
@@ -77,10 +74,10 @@ export function errorAnswer(error: RosterError, compactRevision: number): ErrorA
   }
   const schema = refusingPrefix(message);
   if (schema !== undefined) {
-    const hint = `Change the value. The rules: rosterctl config schema ${schema}`;
+    const hint = `Change the value to match the schema. To view the schema, run: rosterctl config schema ${schema}`;
     return { status: 400, body: { error: message, code: 'SchemaRefused', hint }, headers: {} };
   }
-  const [status, hint] = TABLE[error.code] ?? [httpStatusOf(error), 'See the message.'];
+  const [status, hint] = TABLE[error.code] ?? [httpStatusOf(error), 'See the error message for details.'];
   const headers: Record<string, string> = {};
   // Browsers then ask for a password, and programs learn that a token is accepted.
   if (status === 401) headers['WWW-Authenticate'] = 'Basic realm="roster", charset="UTF-8", Bearer';

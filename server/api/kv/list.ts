@@ -54,8 +54,8 @@ export function listPrefix(own: OwnRpcs, { call, key, parameters, authors, lines
   if (!byKey && from !== '') {
     throw badRequest(
       'BadParameter',
-      'a cursor works only in a list sorted by key in ascending order',
-      'Leave out sort and order, or cursor.',
+      'cursors require the list to be sorted by key in ascending order',
+      'Remove ?sort and ?order, or remove ?cursor.',
     );
   }
   let end = { more: false, count: 0 };

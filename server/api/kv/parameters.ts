@@ -29,85 +29,85 @@ const TABLE = [
     name: 'prefix',
     kind: 'flag',
     uses: ['list', 'history', 'watch', 'delete-prefix'],
-    text: 'Selects all keys that begin with the key in the path.',
+    text: 'Treats the key in the path as a prefix and selects all keys under it.',
   },
   {
     name: 'children',
     kind: 'flag',
     uses: ['children'],
-    text: 'Lists one level below the key in the path: keys, and groups of keys up to the next delimiter.',
+    text: 'Lists the direct children of the key in the path. Deeper keys are grouped at the next delimiter.',
   },
   {
     name: 'history',
     kind: 'flag',
     uses: ['history'],
-    text: 'Lists who changed the key when and why, newest first.',
+    text: 'Lists changes to the key with their author, time, and reason, newest first.',
   },
   { name: 'watch', kind: 'flag', uses: ['watch'], text: 'Streams changes until the client disconnects.' },
   {
     name: 'rev',
     kind: 'number',
     uses: [...READING, 'watch'],
-    text: 'Reads at this revision, or starts a watch with it.',
+    text: 'Reads at this revision, or starts a watch from it.',
   },
   {
     name: 'at',
     kind: 'text',
     uses: READING,
-    text: 'Reads the state at this time: `2026-12-24T18:00:00Z`, or milliseconds since 1970.',
+    text: 'Reads the data as of a timestamp such as `2026-12-24T18:00:00Z`, or a Unix time in milliseconds.',
   },
   {
     name: 'authors',
     kind: 'flag',
     uses: ['read', 'list', 'watch'],
-    text: 'Adds to each entry who wrote it, when and why. A single key is then returned as JSON.',
+    text: 'Includes the author, time, and reason for each entry. With this option, a single key is returned as JSON.',
   },
   {
     name: 'limit',
     kind: 'number',
     uses: ['list', 'children', 'history'],
-    text: 'Largest number of entries in one response. `next` is the cursor of the next page.',
+    text: 'Maximum number of entries per page. The `next` field contains the cursor for the next page.',
   },
   {
     name: 'cursor',
     kind: 'text',
     uses: ['list', 'children', 'history'],
-    text: 'Continues where a response with `next` ended, at the same revision.',
+    text: 'The `next` value from the previous page. All pages are read at the same revision.',
   },
-  { name: 'delimiter', kind: 'text', uses: ['children'], text: 'Separates the levels; `/` by default.' },
+  { name: 'delimiter', kind: 'text', uses: ['children'], text: 'Separator between key levels. Defaults to `/`.' },
   { name: 'keys-only', kind: 'flag', uses: ['list'], text: 'Omits the values.' },
   { name: 'count', kind: 'flag', uses: ['list'], text: 'Returns only the number of keys.' },
   {
     name: 'sort',
     kind: ['key', 'version', 'create', 'mod', 'value'],
     uses: ['list'],
-    text: 'Sorts the list; by `key` by default. Any other order needs the whole range before the first entry is sent.',
+    text: 'Field to sort by. Defaults to `key`. Any other order requires reading the whole range before responding.',
   },
-  { name: 'order', kind: ['asc', 'desc'], uses: ['list'], text: 'Sort order; ascending by default.' },
+  { name: 'order', kind: ['asc', 'desc'], uses: ['list'], text: 'Sort order. Defaults to ascending.' },
   {
     name: 'serializable',
     kind: 'flag',
     uses: READING,
-    text: 'Reads the state of this member, which may be stale, without asking the others.',
+    text: 'Reads local data without contacting other members. The result may be stale.',
   },
   {
     name: 'prev',
     kind: 'flag',
     uses: ['put', 'delete', 'watch'],
-    text: 'Includes the previous value. Needs permission to read.',
+    text: 'Includes the previous value. Requires read permission.',
   },
   {
     name: 'ttl',
     kind: 'number',
     uses: ['put'],
-    text: 'Deletes the key after this many seconds, unless it is put again. The response has the granted time, which has a minimum.',
+    text: 'Seconds until the key expires, unless rewritten. A minimum applies; the response shows the granted TTL.',
   },
   { name: 'lease', kind: 'text', uses: ['put'], text: 'Attaches the key to the lease with this hexadecimal ID.' },
   {
     name: 'all',
     kind: 'flag',
     uses: ['delete-prefix'],
-    text: 'Confirms that all keys of the store are to be deleted.',
+    text: 'Confirms that you want to delete every key in the store.',
   },
 ] as const satisfies readonly Parameter[];
 
@@ -130,7 +130,7 @@ export class Parameters {
     for (const [name, value] of query) {
       const parameter = PARAMETERS.find((each) => each.name === name);
       if (parameter === undefined) throw unknown(name);
-      if (values.has(name)) throw wrong(name, 'is given twice', 'Give it once.');
+      if (values.has(name)) throw wrong(name, 'is specified more than once', 'Remove the duplicate.');
       check(parameter, value);
       if (parameter.kind !== 'flag') values.set(name, value);
       else if (flagOf(value) === true) values.set(name, '');
@@ -139,11 +139,7 @@ export class Parameters {
     for (const name of values.keys()) {
       const { uses } = PARAMETERS.find((each) => each.name === name)!;
       if (!uses.includes(use))
-        throw wrong(
-          name,
-          `cannot be used with ${described(use)}`,
-          `It can be used with: ${uses.map(described).join('; ')}.`,
-        );
+        throw wrong(name, `cannot be used with ${described(use)}`, `Use it with: ${uses.map(described).join('; ')}.`);
     }
     return new Parameters(use, values);
   }
@@ -194,28 +190,24 @@ function flagOf(value: string): boolean | undefined {
 function check({ name, kind }: Parameter, value: ByteString): void {
   if (kind === 'flag') {
     if (flagOf(value) !== undefined) return;
-    throw wrong(
-      name,
-      `has the invalid value "${value}"`,
-      `Write ?${name} without a value; the key belongs in the path.`,
-    );
+    throw wrong(name, `has an invalid value: "${value}"`, `Use ?${name} without a value, and put the key in the path.`);
   }
   if (kind === 'number') {
     if (/^[1-9][0-9]{0,15}$/.test(value) && Number(value) <= NUMBER_MAX) return;
-    throw wrong(name, `has the invalid value "${value}"`, 'Give a positive whole number.');
+    throw wrong(name, `has an invalid value: "${value}"`, 'Use a positive integer.');
   }
   if (kind === 'text') {
     if (value !== '') return;
-    throw wrong(name, 'is empty', 'Give it a value, or leave it out.');
+    throw wrong(name, 'is empty', 'Provide a value, or omit the parameter.');
   }
-  if (!kind.includes(value)) throw wrong(name, `has the invalid value "${value}"`, `Use one of: ${kind.join(', ')}.`);
+  if (!kind.includes(value)) throw wrong(name, `has an invalid value: "${value}"`, `Use one of: ${kind.join(', ')}.`);
 }
 
 function wrong(name: string, what: string, hint: string) {
-  return badRequest('BadParameter', `the parameter ${name} ${what}`, hint);
+  return badRequest('BadParameter', `parameter "${name}" ${what}`, hint);
 }
 
 function unknown(name: string) {
   const names = PARAMETERS.map((each) => each.name).join(', ');
-  return badRequest('BadParameter', `unknown parameter "${name}"`, `Known parameters: ${names}.`);
+  return badRequest('BadParameter', `unknown parameter "${name}"`, `Supported parameters: ${names}.`);
 }

@@ -36,7 +36,7 @@ export async function readKey(own: OwnRpcs, request: ReadRequest): Promise<Respo
     throw new HttpError('key not found', {
       status: 404,
       code: 'KeyNotFound',
-      hint: 'Create it with PUT. A key that begins with a slash needs two: /kv//app is the key /app.',
+      hint: 'Create the key with PUT. If the key starts with a slash, use a double slash: /kv//app reads the key /app.',
       details: { revision },
       headers: { 'X-Roster-Revision': `${revision}` },
     });
@@ -64,7 +64,7 @@ export function conditionFailed(modRevision: number | undefined, revision: numbe
   return new HttpError(`condition not met: ${text}`, {
     status: 412,
     code: 'ConditionFailed',
-    hint: 'Read the key again before you change it.',
+    hint: 'Read the key again to get its current revision, then retry.',
     details: { modRevision: modRevision ?? null, revision },
     headers: { 'X-Roster-Revision': `${revision}`, ...(modRevision === undefined ? {} : { ETag: etag(modRevision) }) },
   });

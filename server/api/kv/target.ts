@@ -73,7 +73,7 @@ function decoded(text: string): ByteString {
     return '';
   });
   if (wrong) {
-    throw badRequest('BadEncoding', `"${text}" has an invalid percent-encoding`, 'Write a percent sign as %25.');
+    throw badRequest('BadEncoding', `invalid percent-encoding in "${text}"`, 'Encode a literal percent sign as %25.');
   }
   // A target received over the network has one character per byte; callers within the process may pass any text.
   return /^[\0-\xff]*$/.test(bytes) ? bytes : utf8ToByteString(bytes);

@@ -155,8 +155,10 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
   }
 
   #compacted(compactRevision: number): void {
-    const error = `the changes before revision ${compactRevision} have been compacted`;
-    const hint = `Read the keys again and watch from that revision, or use ?rev=${compactRevision} and miss the compacted changes.`;
+    const error = `changes before revision ${compactRevision} have been compacted`;
+    const hint =
+      'Read the keys again and watch from the returned revision, ' +
+      `or use ?rev=${compactRevision} to skip the compacted changes.`;
     // With this id, a browser that reconnects by itself continues after the compacted changes.
     this.#say({ type: 'compacted', compactRevision, error, hint }, compactRevision - 1);
     this.#finish();
@@ -166,7 +168,7 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
   #stalled(): void {
     const { cut, times } = this.#options;
     const seconds = Math.round(times.stallMs / 1000);
-    const error = otherError(GrpcStatus.RESOURCE_EXHAUSTED, `the client read nothing for ${seconds} seconds`);
+    const error = otherError(GrpcStatus.RESOURCE_EXHAUSTED, `the client has not read any data for ${seconds} seconds`);
     const body = this.#body!;
     this.#lastWords(body, error);
     // A client that reads in time learns the reason. The buffer is kept until then, or until the connection is cut.

@@ -80,7 +80,7 @@ function startOf({ parameters, lastEventId }: WatchRequest): number {
   if (Number.isSafeInteger(seen)) return seen + 1;
   throw badRequest(
     'BadHeader',
-    'the header Last-Event-ID is not an event id of this server',
-    'Send the id of an event, which is a revision.',
+    'invalid event ID in the Last-Event-ID header',
+    'Send the ID of the last event you received. Event IDs are revision numbers.',
   );
 }

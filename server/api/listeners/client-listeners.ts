@@ -116,7 +116,7 @@ export class ClientListeners {
       onBug: (error) => {
         // A failed assertion means that the state may be wrong, so the process must stop before it does harm.
         if (error instanceof AssertionError) throw error;
-        log.error({ error }, 'unexpected failure of a call');
+        log.error({ error }, 'unexpected error while handling an RPC');
       },
     });
   }
@@ -129,7 +129,7 @@ export class ClientListeners {
       fetch: client.fetch,
       onRequest: side.onRequest,
       limits: { messageBytesMax: jsonBytesMax(this.#flags['max-request-bytes']) },
-      onBug: (error) => this.#log.error({ error }, 'unexpected failure of a WebSocket'),
+      onBug: (error) => this.#log.error({ error }, 'unexpected error on a WebSocket connection'),
     });
     side.server.on('upgrade', (request, socket, head) => webSockets.upgrade(request, socket, head));
     this.#client = side;
@@ -247,7 +247,9 @@ export class ClientListeners {
       const known = { target: stream.headers.path, remote: stream.remote, cut: () => stream.reset(ErrorCode.CANCEL) };
       const environment = secure ? { ...known, commonName: stream.commonName } : known;
       const fetch = (request: Request) => http!.app.fetch(request, environment);
-      serveFetch(stream, fetch, limits, (error) => this.#log.error({ error }, 'unexpected failure of an HTTP request'));
+      serveFetch(stream, fetch, limits, (error) =>
+        this.#log.error({ error }, 'unexpected error while handling an HTTP request'),
+      );
     }
   }
 }

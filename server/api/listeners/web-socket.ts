@@ -146,7 +146,7 @@ export class WebSockets {
       return;
     }
     response.writeHead(400, { 'Content-Type': 'text/plain' });
-    response.end('cannot upgrade a request that has a body: send it without the header Upgrade\n');
+    response.end('cannot upgrade a request that has a body: remove the Upgrade header\n');
   }
 }
 

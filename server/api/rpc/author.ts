@@ -32,13 +32,14 @@ function textOf(header: string, sent: ByteString | undefined, bytesMax: number):
   if (sent === undefined) return '';
   const unescaped = sent.replace(ESCAPED_BYTE, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
   const text = utf8ToText(fromByteString(unescaped))?.trim();
-  if (text === undefined) return refused(header, 'is not UTF-8 text: encode it with encodeURIComponent');
-  if (CONTROL.test(text)) return refused(header, 'has a line break or another control character: write one line');
+  if (text === undefined) return refused(header, 'is not valid UTF-8: encode it with encodeURIComponent');
+  if (CONTROL.test(text))
+    return refused(header, 'contains a line break or other control character: use a single line of text');
   const length = utf8Length(text);
   if (length <= bytesMax) return text;
-  return refused(header, `has ${length} bytes, and the limit is ${bytesMax}: shorten the text`);
+  return refused(header, `is too long: ${length} bytes (limit ${bytesMax})`);
 }
 
 function refused(header: string, why: string): RosterError {
-  return otherError(GrpcStatus.INVALID_ARGUMENT, `the metadata ${header} ${why}`);
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `the ${header} header ${why}`);
 }

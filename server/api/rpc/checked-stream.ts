@@ -70,5 +70,5 @@ export class CheckedStream extends StreamInterceptor {
 }
 
 function tooMany(): RosterError {
-  return otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many requests wait on one stream');
+  return otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many pending requests on one stream');
 }

@@ -22,7 +22,7 @@ export function historyMethods(context: RpcContext): Method[] {
     unary(rpcs.changes, (call, request, done) => changes(context, call, request, done)),
     unary(rpcs.authors, (call, request, done) => {
       if (request.changes.length > h.CHANGES_MAX) {
-        const text = `too many changes (${request.changes.length}): ask for at most ${h.CHANGES_MAX} at once`;
+        const text = `too many changes (${request.changes.length}): the limit is ${h.CHANGES_MAX} per request`;
         return done(otherError(GrpcStatus.INVALID_ARGUMENT, text));
       }
       afterReadIndex(context, call, request, false, () => authors(context, request), done);
@@ -63,7 +63,7 @@ function queryOf({ key, range_end: end, limit, min_revision, cursor }: h.Changes
   if (key === '') return rosterError('EmptyKey');
   const [, main, sub] = CURSOR.exec(cursor) ?? [];
   if (cursor !== '' && main === undefined) {
-    return otherError(GrpcStatus.INVALID_ARGUMENT, `invalid cursor "${cursor}": use \`next\` of a response`);
+    return otherError(GrpcStatus.INVALID_ARGUMENT, `invalid cursor "${cursor}": use \`next\` from the previous page`);
   }
   return {
     from: key,

@@ -95,5 +95,5 @@ export class PacedReading {
 }
 
 function stalled(): RosterError {
-  return otherError(GrpcStatus.UNAVAILABLE, `the client read nothing for ${STALL_MS_MAX / 1000} seconds`);
+  return otherError(GrpcStatus.UNAVAILABLE, `the client has not read any data for ${STALL_MS_MAX / 1000} seconds`);
 }

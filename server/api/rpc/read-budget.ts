@@ -196,6 +196,7 @@ export function tooManyReads(): RosterError {
 export function tooLargeRead(bytesMax: number): RosterError {
   return otherError(
     GrpcStatus.RESOURCE_EXHAUSTED,
-    `the result needs more than ${Math.floor(bytesMax / 2 ** 20)} MiB of memory: read fewer keys at once, or without a sort order`,
+    `the result needs more than ${Math.floor(bytesMax / 2 ** 20)} MiB of memory: ` +
+      'read fewer keys at once, or remove the sort order',
   );
 }

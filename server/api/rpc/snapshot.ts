@@ -144,6 +144,6 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
 }
 
 function stalled(): RosterError {
-  const text = `snapshot aborted: the client read nothing for ${SNAPSHOT_STALL_MS / 1000} seconds`;
+  const text = `snapshot aborted: the client has not read any data for ${SNAPSHOT_STALL_MS / 1000} seconds`;
   return otherError(GrpcStatus.UNAVAILABLE, text);
 }

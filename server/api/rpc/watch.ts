@@ -59,7 +59,10 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
   message(request: m.WatchRequest): void {
     if (this.#over) return;
     if (this.#waiting.length >= REQUESTS_WAITING_MAX) {
-      const error = otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many requests wait on one watch stream');
+      const error = otherError(
+        GrpcStatus.RESOURCE_EXHAUSTED,
+        'etcdserver: too many pending requests on one watch stream',
+      );
       this.#end(error);
       return;
     }

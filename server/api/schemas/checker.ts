@@ -122,7 +122,7 @@ export class Checker {
   #finish({ job, done }: Check, result: Finding | Error): void {
     this.#bytes -= bytesOf(job);
     if (!(result instanceof Error) || result instanceof RosterError) done(result);
-    else done(otherError(GrpcStatus.INTERNAL, `etcdserver: the check of the schema failed: ${result.message}`));
+    else done(otherError(GrpcStatus.INTERNAL, `etcdserver: cannot run schema validation: ${result.message}`));
   }
 }
 

@@ -73,7 +73,7 @@ export class Schemas {
   #unfitSchema(schemas: readonly WrittenPair[]): RosterError | undefined {
     if (schemas.length === 0) return undefined;
     if (!this.#machine.everyMemberHas(SCHEMAS_SINCE)) {
-      const text = `etcdserver: not capable: a schema needs Roster ${SCHEMAS_SINCE} or newer on every member`;
+      const text = `etcdserver: not capable: schemas require Roster ${SCHEMAS_SINCE} or later on every member`;
       return otherError(GrpcStatus.FAILED_PRECONDITION, text);
     }
     const { texts } = this.#stored;
@@ -82,10 +82,10 @@ export class Schemas {
       const prefix = key.slice(SCHEMAS_PREFIX.length);
       const unfit = validateSchemaPrefix(prefix);
       if (unfit !== undefined) return refused(key, unfit);
-      if (value.length > SCHEMA_BYTES_MAX) return refused(key, `a schema has at most ${SCHEMA_BYTES_MAX / 1024} KiB`);
+      if (value.length > SCHEMA_BYTES_MAX) return refused(key, `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB`);
       if (texts.has(prefix)) continue;
       if (texts.size + added.add(prefix).size > SCHEMAS_MAX) {
-        return refused(key, `a store has at most ${SCHEMAS_MAX} schemas: delete one first`);
+        return refused(key, `the store is limited to ${SCHEMAS_MAX} schemas: delete an unused schema first`);
       }
     }
     return undefined;

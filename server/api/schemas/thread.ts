@@ -29,7 +29,7 @@ export function start(): (job: Job) => Finding {
     if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value!);
     if (schema instanceof SchemaError) {
       // Only a restored snapshot or an older member can have stored it.
-      const cause = values.length === 0 ? '' : 'the schema is not valid; set it again or delete it: ';
+      const cause = values.length === 0 ? '' : 'the stored schema is invalid and must be replaced or deleted: ';
       return { at: 0, rule: cause + schema.message };
     }
     for (const [at, [name, value]] of values.entries()) {
@@ -42,7 +42,7 @@ export function start(): (job: Job) => Finding {
 
 function parsed(bytes: ByteString): Schema | SchemaError {
   const text = utf8ToText(fromByteString(bytes));
-  if (text === undefined) return new SchemaError('a schema is JSON in UTF-8');
+  if (text === undefined) return new SchemaError('the schema must be UTF-8 encoded JSON');
   try {
     return Schema.parse(text, KEY_SYNTAX);
   } catch (error) {

@@ -32,13 +32,13 @@ const METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
 export function readAuthToken(text: string): 'simple' | JwtOptions {
   const [kind, ...parts] = text.split(',');
   if (kind === 'simple' && parts.length === 0) return 'simple';
-  if (kind !== 'jwt') throw wrong(`${JSON.stringify(text)} is neither "simple" nor "jwt,..."`);
+  if (kind !== 'jwt') throw wrong(`expected "simple" or "jwt,...", got ${JSON.stringify(text)}`);
   const given = readParts(parts);
   const method = given.get('sign-method');
-  if (method === undefined) throw wrong('jwt needs sign-method=...');
+  if (method === undefined) throw wrong('jwt requires sign-method=...');
   const kindOfKey = Object.hasOwn(METHODS, method) ? METHODS[method]! : undefined;
   if (kindOfKey === undefined) {
-    throw wrong(`sign-method ${JSON.stringify(method)} is not one of ${Object.keys(METHODS).join(', ')}`);
+    throw wrong(`unsupported sign-method ${JSON.stringify(method)}; use one of ${Object.keys(METHODS).join(', ')}`);
   }
   return { method, ttlSeconds: readTtlSeconds(given.get('ttl')), ...readKeys(method, kindOfKey, given) };
 }
@@ -49,9 +49,9 @@ function readParts(parts: readonly string[]): ReadonlyMap<string, string> {
     const at = part.indexOf('=');
     const name = part.slice(0, at);
     if (at < 0 || !(OPTIONS as readonly string[]).includes(name)) {
-      throw wrong(`jwt takes ${OPTIONS.map((option) => `${option}=...`).join(', ')}; got ${JSON.stringify(part)}`);
+      throw wrong(`jwt accepts ${OPTIONS.map((option) => `${option}=...`).join(', ')}; got ${JSON.stringify(part)}`);
     }
-    if (given.has(name)) throw wrong(`${name} is given twice`);
+    if (given.has(name)) throw wrong(`${name} is specified more than once`);
     given.set(name, part.slice(at + 1));
   }
   return given;
@@ -69,14 +69,15 @@ function readKeys(
 ): Pick<JwtOptions, 'signKey' | 'verifyKey'> {
   const [publicFile, privateFile] = [given.get('pub-key'), given.get('priv-key')];
   if (wanted.type === 'oct') {
-    if (privateFile === undefined) throw wrong(`${method} needs priv-key=..., the file with the shared secret`);
+    if (privateFile === undefined)
+      throw wrong(`${method} requires priv-key=..., the file that contains the shared secret`);
     const key = keyFrom('priv-key', privateFile, createSecretKey);
     if (key.symmetricKeySize === 0)
-      throw wrong(`priv-key=${privateFile}: the file is empty; it must hold the shared secret`);
+      throw wrong(`priv-key=${privateFile}: the file is empty; it must contain the shared secret`);
     return { signKey: key, verifyKey: key };
   }
   if (publicFile === undefined && privateFile === undefined)
-    throw wrong(`${method} needs priv-key=..., pub-key=..., or both`);
+    throw wrong(`${method} requires priv-key=..., pub-key=..., or both`);
   const signKey = privateFile === undefined ? undefined : keyFrom('priv-key', privateFile, createPrivateKey);
   const verifyKey =
     publicFile === undefined ? createPublicKey(signKey!) : keyFrom('pub-key', publicFile, createPublicKey);
@@ -90,7 +91,7 @@ function readKeys(
     if (bits < RSA_BITS_MIN) {
       const file = key === signKey ? `priv-key=${privateFile}` : `pub-key=${publicFile ?? privateFile}`;
       throw wrong(
-        `${file} is an RSA key of ${bits} bits, and ${method} needs at least ${RSA_BITS_MIN}: make a new key`,
+        `${file} is a ${bits}-bit RSA key, but ${method} requires at least ${RSA_BITS_MIN} bits: generate a new key`,
       );
     }
   }
@@ -105,7 +106,10 @@ export function weakSecret({ method, verifyKey }: JwtOptions): string | undefine
   const bytesMin = Number(method.slice(2)) / 8;
   const bytes = verifyKey.symmetricKeySize ?? bytesMin;
   if (bytes >= bytesMin) return undefined;
-  return `--auth-token: the secret in priv-key has ${bytes} bytes; ${method} is only safe with ${bytesMin} random bytes or more`;
+  return (
+    `--auth-token: the secret in priv-key is only ${bytes} bytes; ` +
+    `use at least ${bytesMin} random bytes for ${method}`
+  );
 }
 
 function keyFrom(name: string, file: string, make: (bytes: Buffer) => KeyObject): KeyObject {

@@ -38,7 +38,8 @@ export async function firstAccess(
   if (!founds || !isUntouched(machine)) {
     if (!machine.auth.enabled) {
       log.warn(
-        'ETCD_ROOT_PASSWORD is ignored: it takes effect only at the first start of a new cluster. Authentication is disabled; to enable it, run rosterctl auth enable',
+        'ETCD_ROOT_PASSWORD is ignored: it only applies when a new cluster starts for the first time. ' +
+          'Authentication is disabled; to enable it, run rosterctl auth enable',
       );
     }
     return undefined;
@@ -67,6 +68,5 @@ async function protect(hash: Uint8Array, { machine, node, log }: FirstAccessWorl
     for (const step of steps) await new Promise<object>((resolve) => node.propose(step, resolve));
     if (!machine.auth.enabled) await sleep(RETRY_MS, signal);
   }
-  if (machine.auth.enabled)
-    log.info('authentication is enabled; user root has the password given in ETCD_ROOT_PASSWORD');
+  if (machine.auth.enabled) log.info('authentication is enabled; the root password was set from ETCD_ROOT_PASSWORD');
 }

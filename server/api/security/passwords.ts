@@ -126,12 +126,14 @@ export class WorkerPasswords implements Passwords {
     }
     const task = this.#thread.add(job, (result) => {
       if (result instanceof Error && !(result instanceof RosterError)) {
-        done(otherError(GrpcStatus.INTERNAL, `the password thread failed: ${result.message}`, { cause: result }));
+        done(
+          otherError(GrpcStatus.INTERNAL, `the password hashing thread failed: ${result.message}`, { cause: result }),
+        );
       } else done(result);
     });
     caller?.onCancel(() => {
       if (this.#thread.cancel(task, costOf(job.settings) >= ENDED_FROM_COST)) {
-        done(otherError(GrpcStatus.CANCELLED, 'the caller has cancelled'));
+        done(otherError(GrpcStatus.CANCELLED, 'the client canceled the request'));
       }
     });
   }

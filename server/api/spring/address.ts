@@ -52,7 +52,11 @@ export function parseAddress(path: string, useDefaultLabel: boolean): Address {
 function addressOf(app: string, profiles: string, label: string | undefined, form: Address['form']): Address {
   const names = profiles.split(',').filter((name) => name !== '');
   if (names.length > PROFILES_MAX) {
-    throw badRequest('BadPath', `more than ${PROFILES_MAX} profiles`, 'Name only those that the program runs with.');
+    throw badRequest(
+      'BadPath',
+      `too many profiles (limit ${PROFILES_MAX})`,
+      'List only the profiles that the application uses.',
+    );
   }
   return { app: withSlashes(app), profiles: names, label: label === undefined ? undefined : withSlashes(label), form };
 }
@@ -61,14 +65,14 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw badRequest('BadEncoding', `"${part}" has an invalid percent-encoding`, 'Write a percent sign as %25.');
+    throw badRequest('BadEncoding', `invalid percent-encoding in "${part}"`, 'Encode a literal percent sign as %25.');
   }
 }
 
 function unknown(path: string): HttpError {
-  return new HttpError(`${path} names no configuration`, {
+  return new HttpError(`${path} is not a valid configuration path`, {
     status: 404,
     code: 'BadPath',
-    hint: 'Use /config/APP-PROFILE.json; the profile of a program without one is "default".',
+    hint: 'Use /config/APP-PROFILE.json. If the application has no profile, use "default".',
   });
 }

@@ -83,10 +83,10 @@ function* renderEnvironment(
 function valueAnswer(name: string, { sources, revision }: Sources): Answer {
   const source = sources.find(({ values }) => values.has(name));
   if (source === undefined) {
-    throw new HttpError(`no value with the name ${name}`, {
+    throw new HttpError(`no value named ${name}`, {
       status: 404,
       code: 'KeyNotFound',
-      hint: 'Names are the keys below the prefix of the application, such as db/host.',
+      hint: 'Use a key name relative to the application prefix, such as db/host.',
     });
   }
   const body = source.values.get(name)!;

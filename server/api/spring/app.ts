@@ -63,15 +63,15 @@ function requestOf(c: Context) {
     throw new HttpError(`method ${c.req.method} is not supported`, {
       status: 405,
       code: 'BadMethod',
-      hint: 'Change the keys below /config/: rosterctl put, or PUT /kv//config/APP/NAME.',
+      hint: 'To change a key under /config/, use rosterctl put or PUT /kv//config/APP/NAME.',
       headers: { Allow: 'GET, HEAD' },
     });
   }
   const address = parseAddress(new URL(c.req.url).pathname, c.req.query('useDefaultLabel') !== undefined);
   const wait = c.req.query('wait');
   if (wait !== undefined && !(/^[0-9]{1,3}$/.test(wait) && Number(wait) <= WAIT_SECONDS_MAX)) {
-    const hint = `Give seconds, at most ${WAIT_SECONDS_MAX}, and the header If-None-Match.`;
-    throw badRequest('BadParameter', `the parameter wait has the invalid value "${wait}"`, hint);
+    const hint = `Specify up to ${WAIT_SECONDS_MAX} seconds, and send an If-None-Match header.`;
+    throw badRequest('BadParameter', `parameter "wait" has an invalid value: "${wait}"`, hint);
   }
   return {
     address,

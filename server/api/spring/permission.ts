@@ -25,7 +25,7 @@ export async function authorize(
     throw new HttpError(`${error.message}: ${prefix}`, {
       status: 403,
       code: 'PermissionDenied',
-      hint: `Ask for a role that may read ${prefix}: rosterctl role grant-permission ROLE read ${prefix} --prefix.`,
+      hint: `Ask an administrator for read access: rosterctl role grant-permission ROLE read ${prefix} --prefix.`,
     });
   }
   throw error;

@@ -116,7 +116,7 @@ export class JobThreads<Job, Result> {
     });
     // Without a listener, an error would end the process.
     worker.on('error', (error) => void this.#end(thread, error));
-    worker.on('exit', () => void this.#end(thread, new Error('the thread has ended unexpectedly')));
+    worker.on('exit', () => void this.#end(thread, new Error('the worker thread exited unexpectedly')));
     worker.postMessage(task.job);
   }
 
@@ -164,7 +164,7 @@ export class JobThreads<Job, Result> {
 /** The job has exceeded its time limit. */
 export class TookTooLong extends Error {
   constructor() {
-    super('the job has taken too long');
+    super('the job timed out');
   }
 }
 

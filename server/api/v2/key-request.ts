@@ -54,9 +54,9 @@ export function readKeyRequest(
   const fields = form.size === 0 ? NOTHING : readFields(method, form);
   if (fields instanceof V2Error) return fields;
   const clean = cleanPath(path);
-  if (!isUtf8(clean)) return new V2Error(V2ErrorCode.INVALID_FIELD, 'the key is not UTF-8');
+  if (!isUtf8(clean)) return new V2Error(V2ErrorCode.INVALID_FIELD, 'the key is not valid UTF-8');
   if (isTooDeep(clean))
-    return new V2Error(V2ErrorCode.INVALID_FIELD, `the key is deeper than ${DEPTH_MAX} directories`);
+    return new V2Error(V2ErrorCode.INVALID_FIELD, `the key is nested more than ${DEPTH_MAX} directories deep`);
   if (method !== 'GET' && method !== 'HEAD') {
     return { kind: 'write', request: writeRequest(method, clean, fields, nowMs), noValueOnSuccess: fields.noValue };
   }

@@ -57,7 +57,10 @@ async function put(request: AdminRequest, role: string, known: Patterns | undefi
   if (body.role !== role) return new HttpRefusal(400, 'Role JSON name does not match the name in the URL');
   const [given, grant, revoke] = [body.permissions, body.grant, body.revoke].map(readPatterns);
   if (given === undefined || grant === undefined || revoke === undefined) {
-    return new HttpRefusal(400, 'a pattern must begin with /: /a is one key, /a* all keys that begin with /a');
+    return new HttpRefusal(
+      400,
+      'patterns must start with a slash: /a matches one key, /a* matches all keys with that prefix',
+    );
   }
   if (isEmpty(grant) && isEmpty(revoke)) return create(request, role, known, given);
   if (!isEmpty(given)) return new HttpRefusal(400, 'Role JSON contains both permissions and grant/revoke');

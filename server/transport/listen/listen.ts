@@ -126,7 +126,7 @@ function splitByTls(plain: Server, secure: Server): Server {
 async function removeStaleSocket(path: string): Promise<void> {
   const bytes = Buffer.byteLength(path);
   if (bytes > PATH_BYTES_MAX) {
-    throw new Error(`the path of a unix socket is limited to ${PATH_BYTES_MAX} bytes, and this one has ${bytes}`);
+    throw new Error(`the Unix socket path is too long: ${bytes} bytes (limit ${PATH_BYTES_MAX})`);
   }
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) return;

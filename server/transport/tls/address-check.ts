@@ -35,7 +35,9 @@ export async function addressRejection(
   if (names.length === 0) return undefined;
   const remote = plainAddress(remoteAddress);
   if (checkServerIdentity(remote, certificate) === undefined) return undefined;
-  const reason = `its certificate is valid for ${names.map(([, , name]) => name).join(', ')}, but it connects from ${remote}`;
+  const reason =
+    `the certificate is valid for ${names.map(([, , name]) => name).join(', ')}, ` +
+    `but the connection is from ${remote}`;
   const checks = hosts.slice(0, NAMES_LOOKED_UP_MAX).map((host) => isAt(host, remote, resolver).catch(() => false));
   return (await firstTrue(checks)) ? undefined : reason;
 }

@@ -13,7 +13,7 @@ export function clientRejection(socket: TLSSocket, tls: Tls): string | undefined
   if (!tls.policy.demandCertificate) return undefined;
   const certificate = socket.getPeerCertificate(true);
   // Without a client certificate, Node returns an empty object.
-  if (certificate?.raw === undefined) return 'it presented no certificate';
+  if (certificate?.raw === undefined) return 'the client presented no certificate';
   if (!socket.authorized) return chainReason(String(socket.authorizationError), certificate);
   return revokedReason(certificate, tls) ?? nameReason(certificate, tls);
 }
@@ -30,11 +30,11 @@ export function serverRejection(host: string, certificate: PeerCertificate, tls:
 function chainReason(code: string, certificate: PeerCertificate): string {
   switch (code) {
     case 'CERT_HAS_EXPIRED':
-      return `its certificate (valid until ${certificate.valid_to}) or an authority in its chain has expired`;
+      return `the client certificate (valid until ${certificate.valid_to}) or a CA in its chain has expired`;
     case 'CERT_NOT_YET_VALID':
-      return `its certificate is not valid before ${certificate.valid_from}; check the clock of this machine`;
+      return `the client certificate is not valid before ${certificate.valid_from}; check the clock on this host`;
     case 'INVALID_PURPOSE':
-      return 'its certificate is not valid for clients: the extended key usage lacks clientAuth';
+      return 'the certificate is not valid for client authentication: its extended key usage lacks clientAuth';
     case 'UNABLE_TO_GET_ISSUER_CERT':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
@@ -42,9 +42,9 @@ function chainReason(code: string, certificate: PeerCertificate): string {
     case 'DEPTH_ZERO_SELF_SIGNED_CERT':
     case 'CERT_SIGNATURE_FAILURE':
     case 'CERT_UNTRUSTED':
-      return 'its certificate was not signed by an authority in the trusted CA file';
+      return 'the client certificate was not signed by a CA in the trusted CA file';
     default:
-      return `its certificate could not be verified: ${code}`;
+      return `the client certificate could not be verified: ${code}`;
   }
 }
 
@@ -53,7 +53,7 @@ function revokedReason(certificate: DetailedPeerCertificate, tls: Tls): string |
   if (revoked === undefined) return undefined;
   let current: DetailedPeerCertificate | undefined = certificate;
   for (let depth = 0; depth < CHAIN_LENGTH_MAX && current?.raw !== undefined; depth++) {
-    if (revoked.has(current.raw)) return `its certificate with serial number ${current.serialNumber} is revoked`;
+    if (revoked.has(current.raw)) return `the certificate with serial number ${current.serialNumber} is revoked`;
     // The root authority is its own issuer.
     if (current.issuerCertificate === current) return undefined;
     current = current.issuerCertificate;
@@ -71,5 +71,5 @@ function nameReason(certificate: PeerCertificate, { policy }: Tls): string | und
   const { CN } = (certificate.subject ?? {}) as { CN?: string | string[] };
   if (typeof CN === 'string' && allowedCn.includes(CN)) return undefined;
   if (allowedHostname.some((host) => checkServerIdentity(host, certificate) === undefined)) return undefined;
-  return 'its certificate has none of the allowed names';
+  return 'the certificate does not match any allowed common name or hostname';
 }

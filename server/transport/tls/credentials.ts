@@ -54,12 +54,12 @@ async function readPair(certFile: string, keyFile: string): Promise<Pair | undef
   const key = await read(keyFile);
   const certificate = about(certFile, () => {
     const blocks = pemBlocks(cert, 'CERTIFICATE').map((block) => new X509Certificate(block));
-    if (blocks[0] === undefined) throw new Error('it contains no certificate');
+    if (blocks[0] === undefined) throw new Error('no certificate found');
     return blocks[0];
   });
   const privateKey = about(keyFile, () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
-    throw unusable(keyFile, `it is not the key of the certificate in ${certFile}`);
+    throw unusable(keyFile, `the private key does not match the certificate in ${certFile}`);
   }
   return { cert, key };
 }
@@ -70,7 +70,7 @@ async function readAuthorities(file: string): Promise<string[] | undefined> {
   return about(file, () => {
     const blocks = pemBlocks(text, 'CERTIFICATE').map((block) => new X509Certificate(block).toString());
     // Without any, OpenSSL would use the system's authorities and accept almost every public certificate.
-    if (blocks.length === 0) throw new Error('it contains no certificate');
+    if (blocks.length === 0) throw new Error('no certificate found');
     return blocks;
   });
 }
@@ -84,7 +84,7 @@ async function readRevoked(file: string): Promise<Revocations | undefined> {
 async function read(file: string, encoding: 'utf8' | 'latin1' = 'utf8'): Promise<string> {
   try {
     const bytes = await readFile(file);
-    if (bytes.length > TLS_FILE_BYTES_MAX) throw new Error(`it is larger than ${TLS_FILE_BYTES_MAX} bytes`);
+    if (bytes.length > TLS_FILE_BYTES_MAX) throw new Error(`the file is larger than ${TLS_FILE_BYTES_MAX} bytes`);
     return bytes.toString(encoding);
   } catch (error) {
     throw unusable(file, (error as Error).message);

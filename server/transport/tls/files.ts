@@ -126,6 +126,9 @@ function warnOfDates({ own, revoked }: Credentials, { certFile, crlFile }: TlsPa
     }
   }
   if (revoked !== undefined && revoked.nextUpdateMs < nowMs) {
-    log.warn({ file: crlFile }, 'the revocation list is out of date; certificates on it are still rejected');
+    log.warn(
+      { file: crlFile },
+      'the certificate revocation list is out of date; the certificates it lists are still rejected',
+    );
   }
 }

@@ -111,17 +111,17 @@ function selfSigned(
 /** Warns about security flags that have no effect. */
 function warnOfIgnoredFlags(flags: MemberTlsFlags, log: Logger): void {
   if (flags['client-cert-file'] !== '') {
-    log.info('--client-cert-file and --client-key-file have no effect: the JSON gateway is part of the server');
+    log.info('--client-cert-file and --client-key-file have no effect: the JSON gateway is built into the server');
   }
   for (const prefix of ['', 'peer-'] as const) {
     const side = prefix === '' ? 'client' : 'peer';
     if (flags[`${prefix}auto-tls`] && flags[`${prefix}cert-file`] !== '') {
-      log.warn(`ignoring --${prefix}auto-tls, since --${prefix}cert-file is given`);
+      log.warn(`ignoring --${prefix}auto-tls because --${prefix}cert-file is set`);
     }
     for (const url of flags[`listen-${side}-urls`].filter((one) => !isSecureUrl(one))) {
       const ignored = [`${prefix}cert-file`, `${prefix}client-cert-auth`, `${prefix}auto-tls`] as const;
       const given = ignored.filter((name) => flags[name] !== '' && flags[name] !== false);
-      if (given.length > 0) log.warn({ url }, `the URL does not use TLS: ignoring --${given.join(', --')} for it`);
+      if (given.length > 0) log.warn({ url }, `ignoring --${given.join(', --')} for a URL that does not use TLS`);
     }
   }
 }

@@ -12,7 +12,7 @@ export function pemBlocks(text: string, label: string): Buffer[] {
     const body = text.slice(bodyAt, endAt).replace(/\s+/g, '');
     const cut = endAt < 0 || (nextAt >= 0 && nextAt < endAt);
     if (cut || !/^[A-Za-z0-9+/]+={0,2}$/.test(body)) {
-      throw new Error(`block ${blocks.length + 1} (${label}) is incomplete or damaged`);
+      throw new Error(`PEM block ${blocks.length + 1} (${label}) is incomplete or malformed`);
     }
     blocks.push(Buffer.from(body, 'base64'));
     at = nextAt;

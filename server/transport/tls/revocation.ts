@@ -19,7 +19,7 @@ const VERSION_TAG = 0xa0;
 export function readRevocations(bytes: Buffer): Revocations {
   const text = bytes.toString('latin1');
   const lists = text.includes('-----BEGIN ') ? pemBlocks(text, 'X509 CRL') : [bytes];
-  if (lists.length === 0) throw new Error('it contains no X509 CRL');
+  if (lists.length === 0) throw new Error('no X509 CRL block found');
   const revoked = new Set<string>();
   let nextUpdateMs = Number.POSITIVE_INFINITY;
   for (const list of lists) nextUpdateMs = Math.min(nextUpdateMs, addList(list, revoked));
@@ -32,7 +32,7 @@ function addList(list: Buffer, revoked: Set<string>): number {
   const fields = version?.tag === Tag.INTEGER ? rest : [version, ...rest];
   const [, issuer, thisUpdate, ...optional] = fields;
   if (issuer?.tag !== Tag.SEQUENCE || thisUpdate === undefined || !isTime(thisUpdate)) {
-    throw new Error('it is not a certificate revocation list');
+    throw new Error('not a valid certificate revocation list');
   }
   const name = nameKey(issuer);
   const next = optional[0] !== undefined && isTime(optional[0]) ? optional.shift() : undefined;
@@ -46,7 +46,7 @@ function addList(list: Buffer, revoked: Set<string>): number {
 function identityOf(certificate: Buffer): string {
   const fields = elements(readElement(readElement(certificate).body).body);
   const [serial, , issuer] = fields[0]?.tag === VERSION_TAG ? fields.slice(1) : fields;
-  if (serial === undefined || issuer === undefined) throw new Error('it is not a certificate');
+  if (serial === undefined || issuer === undefined) throw new Error('not a valid certificate');
   return key(nameKey(issuer), serial);
 }
 
@@ -63,7 +63,7 @@ function nameKey(name: Element): string {
   for (const set of elements(name.body)) {
     for (const pair of elements(set.body)) {
       const [type, value] = elements(pair.body);
-      if (type === undefined || value === undefined) throw new Error('its issuer has a name without a value');
+      if (type === undefined || value === undefined) throw new Error('the issuer name has an attribute with no value');
       const text =
         value.tag === Tag.BMP_STRING ? Buffer.from(value.body).swap16().toString('utf16le') : value.body.toString();
       parts.push(`${type.body.toString('hex')}=${text.trim().replace(/\s+/g, ' ').toLowerCase()}`);

@@ -104,22 +104,22 @@ function handshakeReason(
   switch (error.code) {
     case 'ECONNRESET':
     case 'EPIPE':
-      return { reason: 'it disconnected during the handshake', harmless: true };
+      return { reason: 'the client disconnected during the handshake', harmless: true };
     case 'ERR_TLS_HANDSHAKE_TIMEOUT':
       return { reason: `the TLS handshake took longer than ${limits.handshakeTimeoutMs} ms` };
     case 'ERR_SSL_HTTP_REQUEST':
     case 'ERR_SSL_WRONG_VERSION_NUMBER':
-      return { reason: 'it does not use TLS: its URL must begin with https://' };
+      return { reason: 'the client is not using TLS: it must connect with an https:// URL' };
     case 'ERR_SSL_UNSUPPORTED_PROTOCOL':
-      return { reason: 'it supports none of the allowed TLS versions (--tls-min-version, --tls-max-version)' };
+      return { reason: 'the client supports none of the allowed TLS versions (--tls-min-version, --tls-max-version)' };
     case 'ERR_SSL_NO_SHARED_CIPHER':
-      return { reason: 'it supports none of the allowed cipher suites (--cipher-suites)' };
+      return { reason: 'the client supports none of the allowed cipher suites (--cipher-suites)' };
     case 'ERR_SSL_TLSV1_ALERT_UNKNOWN_CA':
-      return { reason: "it does not trust the authority that signed this member's certificate" };
+      return { reason: "the client does not trust the CA that signed this member's certificate" };
     // Programs in Go give this reason for everything that is wrong with a certificate.
     case 'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE':
     case 'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED':
-      return { reason: `it rejected this member's certificate: ${certificateFault(tls, error.code)}` };
+      return { reason: `the client rejected this member's certificate: ${certificateFault(tls, error.code)}` };
     default:
       return { reason: `the TLS handshake failed: ${(error as { reason?: string }).reason ?? error.message}` };
   }
@@ -128,12 +128,12 @@ function handshakeReason(
 function certificateFault({ credentials: { own } }: Tls, code: string): string {
   const { validFrom, validTo } = own === undefined ? {} : new X509Certificate(own.cert);
   if (validTo !== undefined && Date.parse(validTo) < Date.now()) {
-    return `it expired on ${validTo}. Renew its file, which is loaded without a restart`;
+    return `it expired on ${validTo}. Replace the certificate file; no restart is needed`;
   }
   if (validFrom !== undefined && Date.parse(validFrom) > Date.now()) return `it is not valid before ${validFrom}`;
   return code === 'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED'
-    ? 'that of its authority has expired, or the clocks differ'
-    : 'unknown authority, or not valid for the host it dialed';
+    ? 'the CA certificate has expired, or the clocks are out of sync'
+    : 'unknown CA, or not valid for the requested host';
 }
 
 /**
