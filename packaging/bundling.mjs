@@ -9,7 +9,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 export function toolsFolder() {
   const places = [root, ...process.env.PATH.split(delimiter).map((bin) => join(bin, '../..'))];
   const found = places.find((place) => existsSync(join(place, 'node_modules/vite')));
-  if (found === undefined) throw new Error('the build needs Vite: run npm ci');
+  if (found === undefined) throw new Error('the build requires Vite; run npm ci');
   return found;
 }
 

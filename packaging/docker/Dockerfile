@@ -1,7 +1,7 @@
-# Makes an image from the package's archive. In a checkout:
+# Builds an image from the npm tarball. From a checkout, run:
 #   npm pack
 #   docker build --file packaging/docker/Dockerfile --tag roster .
-# BASE needs Node.js and npm.
+# BASE must include Node.js and npm.
 ARG BASE=node:26-slim
 
 FROM ${BASE} AS install
@@ -19,6 +19,6 @@ ENV PATH=/opt/roster/bin:$PATH \
 USER 10001:10001
 VOLUME /var/lib/roster
 EXPOSE 2379 2380
-# Roster itself is process 1: it handles SIGTERM and reaps orphaned processes.
+# Roster runs as PID 1: it handles SIGTERM and reaps orphaned processes.
 ENTRYPOINT ["roster"]
 CMD ["serve"]

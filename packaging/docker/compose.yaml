@@ -1,5 +1,5 @@
-# Three members, the registrator and the renderer on one machine.
-# Build the image `roster` first, as the Dockerfile says.
+# Runs a three-member cluster, an agent, and a renderer on one host.
+# Build the `roster` image first; see the Dockerfile for instructions.
 name: roster
 
 x-container: &container
@@ -43,17 +43,17 @@ services:
     environment: *cluster
     volumes: [data-c:/var/lib/roster]
 
-  # Registers containers that set SERVICE_NAME, at their addresses in the network `roster_default`.
+  # Registers containers that set SERVICE_NAME, using their addresses on the `roster_default` network.
   registrator:
     <<: *container
     command: [registrator, --hostname=compose, --address=network:roster_default, --explicit]
     environment:
       ETCDCTL_ENDPOINTS: *store
-    # The Docker socket belongs to root. Whoever may use it is as powerful as root.
+    # The Docker socket is owned by root. Access to it is equivalent to root access on the host.
     user: "0:0"
     volumes: ["/var/run/docker.sock:/var/run/docker.sock"]
 
-  # Renders confd/templates to the volume `rendered`, for a load balancer of yours.
+  # Renders confd/templates to the `rendered` volume, which you can mount in your load balancer.
   renderer:
     <<: *container
     command: [confd, --watch]

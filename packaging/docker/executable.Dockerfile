@@ -1,8 +1,8 @@
-# Makes an image from the executable file. In a checkout:
+# Builds an image from the standalone binary. From a checkout, run:
 #   npm run package
 #   docker build --file packaging/docker/executable.Dockerfile --tag roster release/linux-x64
-# It has no shell. For a renderer whose checks and reloads need one, add `--target shell`.
-# BASE needs a shell, glibc 2.34 or newer, and libatomic or apt-get.
+# The image has no shell. If the renderer's check or reload commands need one, add `--target shell`.
+# BASE must include a shell, glibc 2.34 or newer, and libatomic or apt-get.
 ARG BASE=debian:13-slim
 
 FROM ${BASE} AS shell
@@ -14,11 +14,11 @@ ENV ETCD_DATA_DIR=/var/lib/roster \
     ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
 USER 10001:10001
 EXPOSE 2379 2380
-# Roster itself is process 1: it handles SIGTERM and reaps orphaned processes.
+# Roster runs as PID 1: it handles SIGTERM and reaps orphaned processes.
 ENTRYPOINT ["roster"]
 CMD ["serve"]
 
-# The file with the libraries that it names.
+# Collect the binary and its shared libraries.
 FROM shell AS files
 USER 0:0
 RUN mkdir -p /image/usr/bin /image/var/lib && cp -a /var/lib/roster /image/var/lib && \

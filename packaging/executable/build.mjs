@@ -44,7 +44,7 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   else {
     const names = `qemu-user-static libstdc++6-${arch}-cross libatomic1-${arch}-cross`.replaceAll('x64', 'amd64');
     skipped(
-      `this machine cannot run ${arch}, so the file has no code cache and starts slower: apt-get install ${names}`,
+      `this host cannot run ${arch}, so the binary has no code cache and starts slower; run apt-get install ${names}`,
     );
   }
 
@@ -58,7 +58,7 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   if (works(strip)) for (const file of [node, join(modules, 'addons/lmdb.node')]) execFileSync(strip, ['-s', file]);
   else
     skipped(
-      `${strip} is not installed, so the file is 35 MB larger: apt-get install binutils${isNative ? '' : `-${arch === 'x64' ? 'x86-64' : 'aarch64'}-linux-gnu`}`,
+      `${strip} is not installed, so the binary is 35 MB larger; run apt-get install binutils${isNative ? '' : `-${arch === 'x64' ? 'x86-64' : 'aarch64'}-linux-gnu`}`,
     );
 
   const names = readdirSync(modules, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());

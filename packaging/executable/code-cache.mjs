@@ -48,7 +48,7 @@ async function useStore(folder, recorded, start) {
   const address = `127.0.0.1:${await freePort()}`;
   const run = async (...command) => {
     const [code] = await once(start(recorded === 'clients', ...command), 'exit');
-    if (code !== 0) throw new Error(`${command.join(' ')} ended with exit code ${code}`);
+    if (code !== 0) throw new Error(`${command.join(' ')} exited with code ${code}`);
   };
   const flags = {
     'data-dir': join(folder, recorded),
@@ -94,6 +94,6 @@ async function untilReady(url, ended) {
     );
   while (!(await isReady())) {
     const hasEnded = await Promise.race([ended.then(() => true), sleep(100, false)]);
-    if (hasEnded || Date.now() > deadline) throw new Error('the store did not start');
+    if (hasEnded || Date.now() > deadline) throw new Error('the server did not start');
   }
 }

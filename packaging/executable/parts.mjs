@@ -16,7 +16,7 @@ export function nodeFolder(version, arch, folder) {
   if (folder === undefined) return npmPackage(`node-linux-${arch}`, version);
   const found = join(folder, `node-v${version}-linux-${arch}`);
   if (existsSync(join(found, 'bin/node'))) return found;
-  throw new Error(`${found}/bin/node is missing: unpack the archive of nodejs.org for ${arch} in ${folder}`);
+  throw new Error(`${found}/bin/node is missing: unpack the nodejs.org archive for ${arch} in ${folder}`);
 }
 
 /** Returns the native addons: the `name` in the executable, the `directory` of the package, and the `file` in it. */

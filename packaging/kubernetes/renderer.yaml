@@ -1,5 +1,4 @@
-# An example for the renderer beside the program that uses its file: nginx, whose upstreams follow the keys below
-# /services/web.
+# Example: the renderer runs as an nginx sidecar and keeps the upstreams in sync with the keys under /services/web.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -39,7 +38,7 @@ spec:
       labels: { app: web-proxy }
     spec:
       automountServiceAccountToken: false
-      # The renderer sends nginx the signal to reload, so both see each other's processes and run as the same user.
+      # The renderer signals nginx to reload, so the containers share a process namespace and run as the same user.
       shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true
@@ -48,7 +47,7 @@ spec:
         fsGroup: 101
         seccompProfile: { type: RuntimeDefault }
       initContainers:
-        # nginx starts with the file in place.
+        # Render the configuration once before nginx starts.
         - name: first-render
           image: roster
           args: [confd, --onetime, --sync-only, --timeout=5m, --node=roster:2379]

@@ -1,4 +1,4 @@
-# Three members of the store. Programs in the cluster reach them at roster:2379.
+# A three-member Roster cluster. Applications in the Kubernetes cluster connect to roster:2379.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ spec:
   ports:
     - { name: client, port: 2379 }
 ---
-# Gives each member a name of its own. Members find each other before they are ready.
+# Headless service that gives each member a stable DNS name, which resolves even before the member is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,7 +24,7 @@ spec:
     - { name: peer, port: 2380 }
     - { name: metrics, port: 2381 }
 ---
-# A majority stays when nodes are drained.
+# Preserves quorum while nodes are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -41,9 +41,9 @@ metadata:
   labels: { app: roster }
 spec:
   serviceName: roster-members
-  # To add members, use `rosterctl member add`: more replicas alone do not join.
+  # To add members, use `rosterctl member add`. Additional replicas do not join automatically.
   replicas: 3
-  # A member is ready only when a majority runs, so they must start together.
+  # Members become ready only once the cluster has quorum, so they must start in parallel.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: roster }

@@ -1,5 +1,5 @@
-# Alerts of Roster's own metrics, for `rule_files` of Prometheus. etcd's official rules cover members, leaders, disks and
-# quota: docs/monitoring.md says how to get them.
+# Prometheus alerting rules for Roster-specific metrics; add this file to `rule_files`. etcd's official rules cover
+# members, leaders, disks, and quota. See docs/monitoring.md for how to get them.
 groups:
   - name: roster
     rules:
@@ -8,8 +8,8 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} answers late: 1 % of its work waits longer than {{ $value | humanizeDuration }}"
-          description: Give the member more processor time, or spread its clients over all members.
+          summary: "{{ $labels.instance }} is responding slowly: p99 event loop lag is {{ $value | humanizeDuration }}"
+          description: Give the member more CPU, or spread clients across all members.
       - alert: RosterMemberProblem
         expr: roster_member_problem == 1
         for: 5m
@@ -21,54 +21,54 @@ groups:
         expr: etcd_debugging_server_alarms{alarm_type="CORRUPT"} == 1
         labels: { severity: critical }
         annotations:
-          summary: The data of a member differs from that of the majority
-          description: Writes are refused. The page about recovery has the steps.
+          summary: A member's data differs from the majority
+          description: The cluster is rejecting writes. Follow the recovery guide in the Roster manual.
       - alert: RosterRegistratorOffline
         expr: roster_registrator_store_up == 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The registrator on {{ $labels.instance }} cannot write to the store
-          description: Its services expire soon. Its log has the reason.
+          summary: The agent on {{ $labels.instance }} cannot write to the store
+          description: Its service registrations will expire soon. Check the agent's log for the cause.
       - alert: RosterReaderStale
         expr: roster_reader_stale == 1
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: The {{ $labels.reader }} reader on {{ $labels.instance }} cannot confirm that its data is current
-          description: It keeps its last state and misses changes. Its /health endpoint and its log give the cause.
+          description: The reader is using its last known state and may be missing changes. Check its /health endpoint and log for the cause.
       - alert: RosterKeysRetained
         expr: roster_confd_retained_keys > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The files on {{ $labels.instance }} show {{ $value }} keys that the store has lost"
+          summary: "Rendered files on {{ $labels.instance }} still use {{ $value }} keys that are missing from the store"
           description: The store was restored or rebuilt. Write the keys again, or restart the renderer to drop them.
       - alert: RosterServiceFailing
         expr: roster_registrator_services{state="failing"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} services on {{ $labels.instance }} fail their health checks"
-          description: They are not registered. `roster registrator explain` shows the checks of a container.
+          summary: "{{ $value }} instances on {{ $labels.instance }} are failing their health checks"
+          description: Unhealthy instances are not registered. Run `roster registrator explain` to see a container's health checks.
       - alert: RosterServicesHeld
         expr: roster_registrator_services_held > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} services on {{ $labels.instance }} fail and stay registered"
-          description: Too many instances fail at once (--max-withdrawn). The cause is probably something that they share.
+          summary: "{{ $value }} instances on {{ $labels.instance }} are unhealthy but still registered"
+          description: More instances are failing than --max-withdrawn allows the agent to deregister. Look for a shared cause, such as a common dependency.
       - alert: RosterFileFailed
         expr: roster_confd_targets{state="failed"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} files on {{ $labels.instance }} cannot be rendered"
-          description: The old files stay in use. `roster confd status` shows the errors.
+          description: The previous versions are still active. Run `roster confd status` to see the errors.
       - alert: RosterReloadPending
         expr: roster_confd_targets{state="reload_pending"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} files on {{ $labels.instance }} are written, but their service has not loaded them"
-          description: The reload fails. The renderer repeats it; `roster confd status` shows the error.
+          summary: "{{ $value }} files on {{ $labels.instance }} were updated, but the service has not reloaded them"
+          description: The reload is failing and the renderer is retrying it. Run `roster confd status` to see the error.

@@ -82,7 +82,7 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     expect(await run('systemctl list-units --all --plain --no-legend "roster*"')).toBe('');
     expect(await run('find /etc/systemd -name "roster*"')).toBe('');
     expect(await run('cat /etc/default/roster')).toContain('changed');
-    expect(await run('dpkg --purge roster')).toContain('The data of the store stays in /var/lib/roster.');
+    expect(await run('dpkg --purge roster')).toContain('Keeping the Roster data in /var/lib/roster.');
     expect(await run('find / -xdev -name "*roster*" -not -path "/var/lib/roster*" -not -path "/proc/*"')).toBe('');
     expect(await run('ls /var/lib/roster')).toContain('member');
   });

@@ -38,6 +38,10 @@ describe('the systemd units', () => {
     expect(exposure, report).toBeLessThanOrEqual(EXPOSURE_MAX[unit]);
   });
 
+  it('give the member a writable /var/log/roster for the audit log', () => {
+    expect(readFileSync(`${SYSTEMD}roster.service`, 'utf8')).toMatch(/^LogsDirectory=roster$/m);
+  });
+
   it('have users, which sysusers.d creates', (context) => {
     const { 'systemd-sysusers': sysusers } = requirePeers(context, 'systemd-sysusers');
     const root = join(folder, 'root');
