@@ -96,7 +96,7 @@ describe('a database file', () => {
     const newer = encodeMetaPage(1, { pageBytes: PAGE, root: 99, pages: 3, transaction: 7 });
     const other = file({ key: { a: '1' } });
     newer.copy(other, PAGE);
-    expect(errorOf(other)).toBe('a reference to page 99 is invalid: there are 3 pages');
+    expect(errorOf(other)).toBe('invalid reference to page 99: the file has 3 pages');
   });
 });
 
@@ -131,7 +131,7 @@ describe('a damaged database file', () => {
     [
       'too many overflow pages',
       (bytes) => bytes.writeUInt32LE(2 ** 32 - 1, 3 * PAGE + 12),
-      'page 3 claims 4294967296 pages, but there are 7',
+      'page 3 claims to span 4294967296 pages, but the file has 7',
     ],
     [
       'a row beyond the end of its page',
@@ -147,7 +147,7 @@ describe('a damaged database file', () => {
     [
       'a bucket within a bucket',
       (bytes) => bytes.writeUInt32LE(1, 3 * PAGE + 16),
-      'row 1 of page 3 is a bucket within a bucket',
+      'row 1 of page 3 is a nested bucket',
     ],
     [
       'a row that is no bucket in the list of buckets',
@@ -157,18 +157,18 @@ describe('a damaged database file', () => {
     [
       'a page that is referred to twice',
       (bytes) => bytes.writeUInt32LE(2, 5 * PAGE + 16 + 16 + 8),
-      'page 2 begins with a lower key than its branch says',
+      'page 2 starts with a lower key than its parent branch specifies',
     ],
     ['a loop of pages', (bytes) => bytes.writeUInt32LE(5, 5 * PAGE + 16 + 8), 'bucket "key" has more than 64 levels'],
     [
       'a reference to a missing page',
       (bytes) => bytes.writeUInt32LE(7, 5 * PAGE + 16 + 8),
-      'a reference to page 7 is invalid: there are 7 pages',
+      'invalid reference to page 7: the file has 7 pages',
     ],
     [
       'a reference to a meta page',
       (bytes) => bytes.writeUInt32LE(1, 5 * PAGE + 16 + 8),
-      'a reference to page 1 is invalid: there are 7 pages',
+      'invalid reference to page 1: the file has 7 pages',
     ],
   ];
   it.each(cases)('with %s is rejected with page and cause', (_name, change, expected) => {
@@ -177,9 +177,9 @@ describe('a damaged database file', () => {
 
   it('is rejected if it is truncated at any length', () => {
     const bytes = file({ key: many(90) });
-    const whole = 'it has no valid meta page, so it is not a database or snapshot of etcd';
+    const whole = 'the file has no valid meta page, so it is not an etcd database or snapshot';
     for (const length of [0, 1, 79, 80, 4096, 20_000, bytes.length - 1]) {
-      const expected = length < 80 ? whole : `it is truncated: it has ${length} of 28672 bytes`;
+      const expected = length < 80 ? whole : `the file is truncated: found ${length} of 28672 bytes`;
       expect(errorOf(bytes.subarray(0, length))).toBe(expected);
     }
   });

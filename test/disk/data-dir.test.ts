@@ -38,7 +38,9 @@ describe('openDataDir', () => {
     fs.chmodSync(path, 0o755);
     const warnings: string[] = [];
     (await openDataDir(path, { warn: (message) => warnings.push(message) })).close();
-    expect(warnings).toEqual([`others may read the data directory ${path} (mode 755); run chmod 700 ${path}`]);
+    expect(warnings).toEqual([
+      `the data directory ${path} is accessible to other users (mode 755); run chmod 700 ${path}`,
+    ]);
     fs.chmodSync(path, 0o700);
     (await openDataDir(path, { warn: (message) => warnings.push(message) })).close();
     expect(warnings).toHaveLength(1);
@@ -73,12 +75,15 @@ describe('openDataDir', () => {
       expect(fs.readdirSync(path, { recursive: true })).toEqual(before);
     };
     await refused(() => fs.writeFileSync(join(path, 'notes.txt'), ''), 'is not empty (notes.txt)');
-    await refused(() => fs.mkdirSync(join(path, 'member', 'snap'), { recursive: true }), 'is a data directory of etcd');
+    await refused(() => fs.mkdirSync(join(path, 'member', 'snap'), { recursive: true }), 'is an etcd data directory');
     await refused(() => {
       fs.mkdirSync(join(path, 'member', 'wal'), { recursive: true });
       fs.writeFileSync(join(path, 'member', 'wal', '0.wal'), '');
     }, 'roster.json is missing');
-    await refused(() => fs.writeFileSync(join(path, 'roster.json'), '{"format":2}'), 'made by a newer Roster');
+    await refused(
+      () => fs.writeFileSync(join(path, 'roster.json'), '{"format":2}'),
+      'written by a newer version of Roster',
+    );
     for (const text of ['', '{', '{"format":"1"}', '{"format":0}', 'null', '{}']) {
       await refused(() => fs.writeFileSync(join(path, 'roster.json'), text), 'is damaged');
     }

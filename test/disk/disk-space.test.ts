@@ -29,7 +29,7 @@ describe('DiskSpace', () => {
     expect(disk.fits(1)).toBe(true);
     expect(lines).toEqual([
       expect.stringContaining(`no space left on ${tmpdir()}`),
-      expect.stringContaining('there is space again'),
+      expect.stringContaining('space is available again'),
     ]);
   });
 

@@ -38,7 +38,7 @@ describe('the lock on a folder', () => {
     });
     await expect
       .poll(() => warnings)
-      .toEqual([`the data directory ${folder} is in use by this process: waiting until it ends`]);
+      .toEqual([`the data directory ${folder} is in use by this process; waiting for it to exit`]);
     order.push('released');
     owner.release();
     (await next).release();
@@ -71,7 +71,7 @@ describe('the lock on a folder', () => {
       await expect(lock(undefined, long)).rejects.toThrow(`in use by process ${child.pid}`);
       // A stopped process cannot answer, but still holds the lock.
       child.kill('SIGSTOP');
-      await expect(lock(undefined, long)).rejects.toThrow('in use by a process that does not answer');
+      await expect(lock(undefined, long)).rejects.toThrow('in use by an unresponsive process');
       child.kill('SIGKILL');
       await gone;
       (await lock(undefined, long)).release();
@@ -86,7 +86,7 @@ describe('the lock on a folder', () => {
     (await openDataDir(data, { walDir })).close();
     fs.cpSync(data, copy, { recursive: true, verbatimSymlinks: true });
     const owner = await openDataDir(data);
-    await expect(openDataDir(copy)).rejects.toThrow(`the log folder ${walDir} is in use by this process`);
+    await expect(openDataDir(copy)).rejects.toThrow(`the WAL directory ${walDir} is in use by this process`);
     owner.close();
     (await openDataDir(copy)).close();
   });

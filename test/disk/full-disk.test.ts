@@ -36,7 +36,7 @@ describe('the database on a full disk', () => {
     backend.put('key', 'a', Buffer.alloc(MIB, 'a'));
     expect(await committed(backend)).toBe('ok');
     backend.put('key', 'b', Buffer.alloc(20 * MIB));
-    expect(await committed(backend)).toMatch(/^cannot write .*data.mdb: there is no space left on the disk/);
+    expect(await committed(backend)).toMatch(/^cannot write .*data.mdb: no space left on the disk/);
     await new Promise((resolve) => backend.close(resolve));
     const again = new LmdbBackend({ directory });
     expect(again.get('key', 'a')?.length).toBe(MIB);

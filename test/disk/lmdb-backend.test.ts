@@ -85,9 +85,9 @@ describe('LmdbBackend', () => {
   });
 
   it.each([
-    ['text', Buffer.alloc(16384, 'not a store'), 'damaged or not a store'],
-    ['a few bytes', Buffer.from('abc'), 'damaged or not a store'],
-    ['zeros', Buffer.alloc(16384), 'damaged or not a store'],
+    ['text', Buffer.alloc(16384, 'not a store'), 'damaged or is not a Roster database'],
+    ['a few bytes', Buffer.from('abc'), 'damaged or is not a Roster database'],
+    ['zeros', Buffer.alloc(16384), 'damaged or is not a Roster database'],
   ])('rejects a file that holds %s', (_what, content, complaint) => {
     writeFileSync(join(directory, 'data.mdb'), content);
     expect(errorOfOpening(directory).message).toContain(complaint);
@@ -98,10 +98,10 @@ describe('LmdbBackend', () => {
     const file = join(directory, 'data.mdb');
     const whole = readFileSync(file);
     writeFileSync(file, whole.subarray(0, 8191));
-    expect(errorOfOpening(directory).message).toContain('is cut off');
+    expect(errorOfOpening(directory).message).toContain('is truncated');
     whole.writeUInt16LE(1, 28);
     writeFileSync(file, whole);
-    expect(errorOfOpening(directory).message).toContain('has format 1 and this program reads 2');
+    expect(errorOfOpening(directory).message).toContain('has format 1, but this version of Roster reads format 2');
   });
 
   it('starts over with a file whose creation was interrupted', async () => {

@@ -151,7 +151,7 @@ describe('LmdbBackend after SIGKILL or a full disk', () => {
       expect(await exit(child)).toBe(3);
       const acknowledged = seen.filter((line) => /^\d+$/.test(line));
       const refused = seen.slice(acknowledged.length);
-      expect(refused[0]).toMatch(/^error: the store could not be written: ./);
+      expect(refused[0]).toMatch(/^error: cannot write to the store: ./);
       expect(refused.at(-1)).toMatch(/^again: /);
       expect(new Set(refused.map((line) => line.replace(/^\w+: /, ''))).size).toBe(1);
       expect(await generationLeft(extra)).toBe(Number(acknowledged.at(-1) ?? 0));

@@ -182,7 +182,7 @@ describe('a start after a crash', () => {
   });
 
   it.each<[string, RegExp, () => void]>([
-    ['the pointer names a missing database', /db\.2 is missing, which .*db\.current names$/, () => point('db.2\n')],
+    ['the pointer names a missing database', /db\.2, referenced by .*db\.current, is missing$/, () => point('db.2\n')],
     ['the pointer is damaged', /db\.current is damaged/, () => point('\0\0\0')],
     ['the pointer is empty', /db\.current is damaged/, () => point('')],
     ['the pointer names a path outside the folder', /db\.current is damaged/, () => point('../db.1')],

@@ -73,7 +73,7 @@ describe('LogFiles', () => {
         // LogFiles checks for the companion ten times a second.
         await expect
           .poll(() => write().then(String, String), { interval: 20 })
-          .toContain('removed, moved or unmounted');
+          .toContain('removed, moved, or unmounted');
         expect(disk.lostFile).toContain(name);
         await call((done) => disk.close(done));
         fs.rmSync(`${folder}-moved`, { recursive: true, force: true });
@@ -162,7 +162,7 @@ describe('LogFiles', () => {
       const disk = new LogFiles('/dev');
       await expect(call((done) => disk.write('full', 0, new Uint8Array(8), { alone }, done))).rejects.toMatchObject({
         code: 'NoSpace',
-        message: 'cannot write /dev/full: there is no space left on the disk',
+        message: 'cannot write /dev/full: no space left on the disk',
       });
       await call((done) => disk.close(done));
     }
@@ -173,7 +173,7 @@ describe('LogFiles', () => {
     expect(diskError('create', '/x', error('ENOSPC')).code).toBe('NoSpace');
     expect(diskError('create', '/x', error('EDQUOT'))).toMatchObject({
       code: 'NoSpace',
-      message: 'cannot create /x: the disk quota is used up',
+      message: 'cannot create /x: disk quota exceeded',
     });
     expect(diskError('write', '/x', error('EIO'))).toMatchObject({
       code: 'Other',

@@ -66,7 +66,7 @@ describe('--wal-dir', () => {
     (await open(walDir)).close();
     renameSync(walDir, `${walDir}-gone`);
     for (const dir of [walDir, undefined])
-      await expect(open(dir)).rejects.toThrow('which is not there: is its disk mounted?');
+      await expect(open(dir)).rejects.toThrow('which does not exist; check that its disk is mounted');
     renameSync(`${walDir}-gone`, walDir);
     (await open()).close();
   });

@@ -54,7 +54,7 @@ describe('archived changes', () => {
     await file(1, 2, 3);
     await file(5, 6, 7);
     await expect(read(1)).rejects.toThrow(
-      `${folder} lacks the changes of the revisions 4 to 5: --until 2026-01-31T12:00:03.000Z is the last time before them`,
+      `${folder} is missing revisions 4 to 5; use --until 2026-01-31T12:00:03.000Z to restore to the last point before the gap`,
     );
     expect(await read(1, START + 3000)).toEqual([2, 3]);
     expect(await read(5)).toEqual([6, 7]);

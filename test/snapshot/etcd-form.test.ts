@@ -106,7 +106,7 @@ describe('restoring a database of etcd', () => {
   });
 
   it.each<[string, { key: string; value: Uint8Array }[], RegExp]>([
-    ['a key that is not a revision', [{ key: 'x', value: Buffer.from('y') }], /a row of bucket "key" has no revision/],
+    ['a key that is not a revision', [{ key: 'x', value: Buffer.from('y') }], /a row in bucket "key" has no revision/],
     [
       'a value that is not a key-value pair',
       [{ key: revisionKey(2, 0), value: Buffer.from([0x0a, 0x80]) }],

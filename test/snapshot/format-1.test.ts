@@ -68,18 +68,18 @@ describe('a damaged snapshot of Roster 0.1', () => {
     return copy;
   };
   const cases: [string, Buffer, RegExp][] = [
-    ['a flipped bit', Buffer.concat([flipped(700), whole.subarray(-32)]), /its SHA-256 is/],
-    ['truncated', whole.subarray(0, 1000), /no hash at its end/],
-    ['an empty file', Buffer.alloc(0), /no hash at its end|no valid meta page/],
-    ['truncated, with a new hash', sealed(file.subarray(0, 1024)), /it ends within the piece/],
-    ['a flipped bit, with a new hash', sealed(flipped(700)), /checksum of .* is wrong/],
+    ['a flipped bit', Buffer.concat([flipped(700), whole.subarray(-32)]), /SHA-256 mismatch/],
+    ['truncated', whole.subarray(0, 1000), /has no integrity hash/],
+    ['an empty file', Buffer.alloc(0), /has no integrity hash|no valid meta page/],
+    ['truncated, with a new hash', sealed(file.subarray(0, 1024)), /the file is truncated in the chunk/],
+    ['a flipped bit, with a new hash', sealed(flipped(700)), /checksum mismatch in/],
     ['a damaged header', sealed(flipped(20)), /header/],
     [
       'a newer format',
       sealed(Buffer.concat([file.subarray(0, 8), Buffer.from([0, 0, 0, 2]), file.subarray(12)])),
       /format 2/,
     ],
-    ['extra bytes at the end', sealed(Buffer.concat([file, Buffer.alloc(512)])), /bytes follow its end/],
+    ['extra bytes at the end', sealed(Buffer.concat([file, Buffer.alloc(512)])), /extra bytes after the trailer/],
   ];
 
   it.each(cases)('is refused with the reason, and leaves no files behind: %s', async (_name, bytes, reason) => {
@@ -94,7 +94,7 @@ describe('a damaged snapshot of Roster 0.1', () => {
     const path = join(folder, 'bare');
     writeFileSync(path, flipped(700));
     await expect(restore(path)).rejects.toThrow('--skip-hash-check');
-    await expect(restore(path, true)).rejects.toThrow(/checksum .* is wrong/);
+    await expect(restore(path, true)).rejects.toThrow(/checksum mismatch in/);
     writeFileSync(path, file);
     expect(await restore(path, true)).toMatchObject({ revision: 12 });
   });

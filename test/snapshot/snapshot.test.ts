@@ -338,14 +338,18 @@ describe('a damaged file', () => {
     const flipped = Buffer.from(whole);
     flipped[50_000]! ^= 1;
     const cases: [string, Buffer, RegExp][] = [
-      ['a flipped bit', flipped, /its SHA-256 is/],
-      ['truncated, with a new hash', sealed(file.subarray(0, 10_240)), /it is truncated: it has 10240 of \d+ bytes/],
+      ['a flipped bit', flipped, /SHA-256 mismatch/],
+      [
+        'truncated, with a new hash',
+        sealed(file.subarray(0, 10_240)),
+        /the file is truncated: found 10240 of \d+ bytes/,
+      ],
       [
         'a lost page, with a new hash',
         sealed(Buffer.from(file).fill(0, 8 * 4096, 9 * 4096)),
         /page 8 has the header of page 0/,
       ],
-      ['another kind of file', sealed(Buffer.alloc(4096, 'text')), /it has no valid meta page/],
+      ['another kind of file', sealed(Buffer.alloc(4096, 'text')), /the file has no valid meta page/],
     ];
     const path = join(folder, 'damaged');
     for (const [what, bytes, reason] of cases) {
@@ -354,8 +358,8 @@ describe('a damaged file', () => {
       await expect(snapshotStatus(path), what).rejects.toThrow(reason);
       expect(existsSync(join(folder, 'data')), what).toBe(false);
     }
-    await expect(snapshotStatus(join(folder, 'none'))).rejects.toThrow(/none: no such file or folder$/);
-    await expect(snapshotStatus(folder)).rejects.toThrow('it is a folder, not a file');
+    await expect(snapshotStatus(join(folder, 'none'))).rejects.toThrow(/none: no such file or directory$/);
+    await expect(snapshotStatus(folder)).rejects.toThrow('it is a directory, not a file');
   });
 
   it('needs --skip-hash-check if its hash is missing', async () => {

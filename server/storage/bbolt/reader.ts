@@ -55,9 +55,10 @@ export class BboltReader {
   constructor(source: PageSource) {
     this.#source = source;
     const meta = newestMeta(source);
-    if (meta === undefined) throw pageError('it has no valid meta page, so it is not a database or snapshot of etcd');
+    if (meta === undefined)
+      throw pageError('the file has no valid meta page, so it is not an etcd database or snapshot');
     if (meta.pages * meta.pageBytes > source.bytes) {
-      throw pageError(`it is truncated: it has ${source.bytes} of ${meta.pages * meta.pageBytes} bytes`);
+      throw pageError(`the file is truncated: found ${source.bytes} of ${meta.pages * meta.pageBytes} bytes`);
     }
     this.#meta = meta;
     this.buckets = this.#readBuckets();
@@ -91,13 +92,13 @@ export class BboltReader {
   /** Reads page `id` with its overflow pages. */
   page(id: number): Page {
     const { pageBytes, pages } = this.#meta;
-    if (id < FIRST_PAGE || id >= pages)
-      throw pageError(`a reference to page ${id} is invalid: there are ${pages} pages`);
+    if (id < FIRST_PAGE || id >= pages) throw pageError(`invalid reference to page ${id}: the file has ${pages} pages`);
     const first = this.#source.read(id * pageBytes, pageBytes);
     if (readUint64(first, 0) !== id) throw pageError(`page ${id} has the header of page ${readUint64(first, 0)}`);
     const blocks = 1 + first.readUInt32LE(12);
-    if (id + blocks > pages) throw pageError(`page ${id} claims ${blocks} pages, but there are ${pages}`);
-    if (blocks * pageBytes > BLOCK_BYTES_MAX) throw pageError(`page ${id} claims ${blocks * pageBytes} bytes`);
+    if (id + blocks > pages) throw pageError(`page ${id} claims to span ${blocks} pages, but the file has ${pages}`);
+    if (blocks * pageBytes > BLOCK_BYTES_MAX)
+      throw pageError(`page ${id} has an invalid size of ${blocks * pageBytes} bytes`);
     const bytes = blocks === 1 ? first : this.#source.read(id * pageBytes, blocks * pageBytes);
     return new Page(`page ${id}`, bytes);
   }
@@ -129,7 +130,7 @@ class Page {
   readonly count: number;
 
   constructor(name: string, bytes: Buffer) {
-    if (bytes.length < PAGE_HEADER_BYTES) throw pageError(`${name} has ${bytes.length} bytes`);
+    if (bytes.length < PAGE_HEADER_BYTES) throw pageError(`${name} is too short (${bytes.length} bytes)`);
     this.name = name;
     this.bytes = bytes;
     const type = bytes.readUInt16LE(8);
@@ -177,7 +178,7 @@ export class BucketRows {
     this.#what = what;
     this.#holdsBuckets = holdsBuckets;
     this.#leaf = root === 0 ? new Page(what, inline) : this.#descend(root);
-    if (this.#leaf.isBranch) throw pageError(`${what} is stored in its own row but has branches`);
+    if (this.#leaf.isBranch) throw pageError(`${what} is stored inline but has branches`);
   }
 
   /** Advances to the next row; false at the end. */
@@ -191,13 +192,13 @@ export class BucketRows {
     const key = leaf.data(index, position, 0, keyBytes);
     if (keyBytes === 0) throw pageError(`row ${index + 1} of ${leaf.name} has no key`);
     if (index === 0 && this.#lowest.compare(key) > 0)
-      throw pageError(`${leaf.name} begins with a lower key than its branch says`);
+      throw pageError(`${leaf.name} starts with a lower key than its parent branch specifies`);
     if (this.key.length > 0 && this.key.compare(key) >= 0) throw this.#outOfOrder(leaf);
     this.key = key;
     this.value = leaf.data(index, position, keyBytes, leaf.bytes.readUInt32LE(header + 12));
     const isBucket = leaf.bytes.readUInt32LE(header) === BUCKET_FLAG;
     if (isBucket !== this.#holdsBuckets) {
-      throw pageError(`row ${index + 1} of ${leaf.name} is ${isBucket ? 'a bucket within a bucket' : 'not a bucket'}`);
+      throw pageError(`row ${index + 1} of ${leaf.name} is ${isBucket ? 'a nested bucket' : 'not a bucket'}`);
     }
     return true;
   }

@@ -42,18 +42,18 @@ export async function replaceDamagedLog(options: DamagedLog): Promise<void> {
   if (refills) {
     log.error(
       fields,
-      'the log is damaged: its files are set aside, and this member fetches what it has lost from the others. Until then it has no vote. Check the disk',
+      'the write-ahead log is damaged and has been moved aside. This member cannot vote until it has fetched the lost entries from its peers. Check the disk',
     );
   } else if (isComplete) {
     log.warn(
       place,
-      'the log was removed while the member ran. Nothing is lost: the database has everything, and a new log begins after it',
+      'the write-ahead log was deleted while the member was running. No data was lost: the database is complete, and a new log has been started',
     );
   } else {
     const { message } = fields.error;
     log.warn(
       { damage: message, 'set-aside': fields['set-aside'], ...place },
-      'a new log begins after the last entry that the database has. What only the old log had is lost',
+      'started a new write-ahead log after the last entry in the database. Entries that existed only in the old log are lost',
     );
   }
 }
@@ -89,19 +89,19 @@ function refusal({ damage, machine }: DamagedLog, memberId: bigint | undefined):
 function remedy({ appliedIndex, confState, membership }: StateMachine, memberId: bigint | undefined): string {
   const { voters } = confState;
   if (voters.length === 0) {
-    return `The database is missing or empty. ${addAgain(memberId)} A single member needs a backup or a snapshot (roster snapshot restore)`;
+    return `The database is missing or empty. ${addAgain(memberId)} For a single-member cluster, restore a backup or snapshot (roster snapshot restore)`;
   }
   if (voters.length === 1) {
-    return `The database has everything up to entry ${appliedIndex}; what was acknowledged in the last seconds before the stop may be in the log only. To go on from the database alone: roster recover --data-dir DIR --accept-loss`;
+    return `The database is complete up to entry ${appliedIndex}, but writes acknowledged in the last few seconds before shutdown may exist only in the log. To continue from the database and accept that loss, run: roster recover --data-dir DIR --accept-loss`;
   }
   if (voters.length === 2) {
     const other = membership.members.find(({ ID }) => ID !== memberId)?.name ?? 'the other member';
-    return `Everything acknowledged is on ${other}: restart it once with --force-new-cluster, then add this member again with an empty data directory`;
+    return `All acknowledged writes are on ${other}: restart it once with --force-new-cluster, then add this member again with an empty data directory`;
   }
   return addAgain(memberId);
 }
 
 export function addAgain(memberId: bigint | undefined): string {
   const id = memberId === undefined ? 'ID' : memberId.toString(16);
-  return `In a cluster, remove this member and add it again: rosterctl member remove ${id}; rosterctl member add NAME --peer-urls=URL; then start it with an empty data directory and --initial-cluster-state existing.`;
+  return `In a multi-member cluster, remove this member and add it again: run \`rosterctl member remove ${id}\` and \`rosterctl member add NAME --peer-urls=URL\`, then start it with an empty data directory and --initial-cluster-state existing.`;
 }

@@ -68,7 +68,9 @@ async function open(root: string, { warn = () => {}, walDir, wait, onWait }: Dat
     let marker = readMarker(markerPath);
     const walPath = join(root, 'member', 'wal');
     if (isPresent(walPath) && !fs.existsSync(walPath)) {
-      throw refusal(`the log of ${root} is in ${fs.readlinkSync(walPath)}, which is not there: is its disk mounted?`);
+      throw refusal(
+        `the write-ahead log for ${root} is in ${fs.readlinkSync(walPath)}, which does not exist; check that its disk is mounted`,
+      );
     }
     if (walDir !== undefined) checkPlace(walPath, resolve(walDir));
     makeFolder(walDir === undefined ? walPath : resolve(walDir));
@@ -114,7 +116,7 @@ function lockLog(root: string, path: string, options: Omit<LockOptions, 'what'>)
   if (folder.startsWith(`${fs.realpathSync(root)}/`)) return Promise.resolve(undefined);
   const remote = remoteWarning(folder);
   if (remote !== undefined) options.warn(remote);
-  return lockFolder(folder, { what: 'log folder', ...options });
+  return lockFolder(folder, { what: 'WAL directory', ...options });
 }
 
 /** Refuses a --wal-dir that differs from where the log is. */
@@ -123,7 +125,7 @@ function checkPlace(walPath: string, walDir: string): void {
   const actual = fs.realpathSync(walPath);
   if (fs.existsSync(walDir) && fs.realpathSync(walDir) === actual) return;
   throw refusal(
-    `--wal-dir is ${walDir}, but the log is in ${actual}. To move it, stop the member, copy the folder, and put a link to the copy in the place of ${walPath}`,
+    `--wal-dir is ${walDir}, but the log is in ${actual}. To move the log, stop the member, copy the directory, and replace ${walPath} with a symlink to the copy`,
   );
 }
 
@@ -132,7 +134,7 @@ function placeLog(walPath: string, walDir: string): void {
   if (isPresent(walPath)) return;
   // Two members writing to one log would destroy each other's entries.
   if (fs.readdirSync(walDir).some((name) => name !== 'lost+found' && !isFolderLockName(name))) {
-    throw refusal(`--wal-dir ${walDir} is not empty: a new log needs a folder of its own`);
+    throw refusal(`--wal-dir ${walDir} is not empty; a new log requires its own directory`);
   }
   makeFolder(dirname(walPath));
   fs.symlinkSync(walDir, walPath);
@@ -165,7 +167,7 @@ function checkMode(root: string, warn: (message: string) => void): void {
   // With fsGroup, Kubernetes sets the setgid bit and gives the pod's group access again at every mount.
   const isPodGroup = (stat.mode & 0o2000) !== 0 && process.getgroups?.().includes(stat.gid) === true;
   if ((mode & (isPodGroup ? 0o007 : 0o077)) === 0) return;
-  warn(`others may read the data directory ${root} (mode ${mode.toString(8)}); run chmod 700 ${root}`);
+  warn(`the data directory ${root} is accessible to other users (mode ${mode.toString(8)}); run chmod 700 ${root}`);
 }
 
 /** A directory without `roster.json` must be empty, except for what an interrupted first start leaves. */
@@ -173,7 +175,7 @@ function refuseForeign(root: string): void {
   const member = join(root, 'member');
   const inMember = fs.existsSync(member) ? fs.readdirSync(member) : [];
   if (inMember.includes('snap')) {
-    throw refusal(`${root} is a data directory of etcd; roster serve and roster convert make it one of Roster`);
+    throw refusal(`${root} is an etcd data directory; convert it with roster convert or roster serve`);
   }
   // --auto-tls creates the folder fixtures.
   const expected = ['member', 'fixtures', `${MARKER}.tmp`, 'lost+found'];
@@ -181,7 +183,7 @@ function refuseForeign(root: string): void {
   const used = ['wal', 'db'].some((name) => inMember.includes(name) && fs.readdirSync(join(member, name)).length > 0);
   const strange = fs.readdirSync(root).find((name) => !known(name)) ?? (used ? 'member' : undefined);
   if (strange === undefined) return;
-  throw refusal(`${root} is not empty (${strange}) and not a data directory of Roster: ${MARKER} is missing`);
+  throw refusal(`${root} is not empty (found ${strange}) and is not a Roster data directory: ${MARKER} is missing`);
 }
 
 function refusal(message: string): RosterError {

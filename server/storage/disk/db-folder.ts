@@ -70,11 +70,11 @@ export class DbFolder {
     const name = readPointer(pointer);
     if (name === undefined) {
       if (databases.length === 0 || databases.includes(FIRST)) return FIRST;
-      throw refusal(`${this.#parent} holds a database (${databases[0]}), but the file ${pointer} is missing`);
+      throw refusal(`${this.#parent} contains a database (${databases[0]}), but the file ${pointer} is missing`);
     }
-    if (!NAME.test(name)) throw refusal(`${pointer} is damaged: it should name the folder of the database`);
+    if (!NAME.test(name)) throw refusal(`${pointer} is damaged: it must contain the name of the database directory`);
     if (databases.includes(name)) return name;
-    throw refusal(`the database ${join(this.#parent, name)} is missing, which ${pointer} names`);
+    throw refusal(`the database ${join(this.#parent, name)}, referenced by ${pointer}, is missing`);
   }
 }
 

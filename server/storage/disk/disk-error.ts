@@ -19,7 +19,7 @@ export function isFullDisk(error: unknown): boolean {
 export function diskError(action: string, path: string, error: unknown): RosterError {
   const code = systemCode(error);
   if (isFullDisk(error)) {
-    const what = code === 'EDQUOT' ? 'the disk quota is used up' : 'there is no space left on the disk';
+    const what = code === 'EDQUOT' ? 'disk quota exceeded' : 'no space left on the disk';
     return new RosterError('NoSpace', GrpcStatus.RESOURCE_EXHAUSTED, `cannot ${action} ${path}: ${what}`, {
       cause: error,
     });

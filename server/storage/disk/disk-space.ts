@@ -88,10 +88,10 @@ export class DiskSpace {
     const { log } = this.#options;
     if (before === undefined && fullPath !== undefined) {
       log.error(
-        `no space left on ${fullPath}: this member refuses writes and serves reads. Free some space on that disk`,
+        `no space left on ${fullPath}: this member is rejecting writes but still serving reads. Free up space on that disk`,
       );
     } else if (before !== undefined && fullPath === undefined) {
-      log.info(`there is space again on ${before}: this member accepts writes`);
+      log.info(`space is available again on ${before}: this member is accepting writes`);
     }
   }
 }

@@ -35,5 +35,5 @@ export function remoteWarning(path: string): string | undefined {
     return undefined;
   }
   if (name === undefined) return undefined;
-  return `${path} is on ${name}: log and database want a local file system. On a remote one, writes can be slow or lost, and a member on another machine is not kept out`;
+  return `${path} is on ${name}; use a local file system for the log and database. On a network file system, writes can be slow or lost, and the directory cannot be locked against members on other hosts`;
 }

@@ -46,7 +46,7 @@ export async function lockFolder(folder: string, options: LockOptions): Promise<
     if (wait === undefined) throw otherError(GrpcStatus.FAILED_PRECONDITION, inUse);
     if (performance.now() - reportedMs > WAIT_REPORT_MS) {
       reportedMs = performance.now();
-      warn(`${inUse}: waiting until it ends`);
+      warn(`${inUse}; waiting for it to exit`);
     }
     options.onWait?.();
     await sleep(WAIT_POLL_MS, wait);
@@ -70,7 +70,7 @@ async function tryLock(folder: string, { what, warn }: LockOptions): Promise<Fol
   }
   if (claim === undefined) {
     warn(
-      `the file system of the ${what} ${folder} has no sockets: a process in another container is not kept out. Use a local file system`,
+      `the ${what} ${folder} is on a file system without Unix socket support, so it cannot be locked against processes in other containers. Use a local file system`,
     );
   }
   const { release } = byPid;
@@ -83,7 +83,7 @@ async function tryLock(folder: string, { what, warn }: LockOptions): Promise<Fol
 }
 
 function describe({ pid, host }: Holder): string {
-  if (pid === undefined) return 'a process that does not answer';
-  if (host !== hostname()) return `process ${pid} of host ${host}`;
+  if (pid === undefined) return 'an unresponsive process';
+  if (host !== hostname()) return `process ${pid} on host ${host}`;
   return pid === process.pid ? 'this process' : `process ${pid}`;
 }

@@ -56,7 +56,7 @@ export function openError(directory: string, cause: Error): RosterError {
 /** An empty file comes from an interrupted creation: LMDB initializes it again. */
 function checkHeader(file: string, size: number): void {
   if (size === 0) return;
-  const advice = 'restore it from a backup, or move it away to start empty';
+  const advice = 'restore it from a backup, or move it aside to start with an empty store';
   const header = Buffer.alloc(PAGE_SIZE_AT + 4);
   const descriptor = openSync(file, 'r');
   try {
@@ -65,11 +65,13 @@ function checkHeader(file: string, size: number): void {
     closeSync(descriptor);
   }
   if (header.readUInt32LE(PAGE_HEADER_BYTES) !== MAGIC)
-    throw new Unusable(`${file} is damaged or not a store; ${advice}`);
+    throw new Unusable(`${file} is damaged or is not a Roster database; ${advice}`);
   const version = header.readUInt32LE(PAGE_HEADER_BYTES + 4) & 0xffff;
   if (version !== DATA_VERSION)
-    throw new Unusable(`${file} has format ${version} and this program reads ${DATA_VERSION}; ${advice}`);
-  if (size < 2 * header.readUInt32LE(PAGE_SIZE_AT)) throw new Unusable(`${file} is cut off; ${advice}`);
+    throw new Unusable(
+      `${file} has format ${version}, but this version of Roster reads format ${DATA_VERSION}; ${advice}`,
+    );
+  if (size < 2 * header.readUInt32LE(PAGE_SIZE_AT)) throw new Unusable(`${file} is truncated; ${advice}`);
 }
 
 function explain(cause: Error): string {
@@ -79,7 +81,7 @@ function explain(cause: Error): string {
       return 'it is not a directory';
     case 'EACCES':
     case 'EPERM':
-      return 'permission denied; the user this program runs as must be able to read and write it';
+      return 'permission denied; the user running Roster needs read and write access';
     case 'EROFS':
       return 'the file system is read-only';
     case 'ENOSPC':

@@ -84,5 +84,5 @@ export class RowWriter {
 async function reasonOf(error: CommitFailure): Promise<Error> {
   const reason = await Promise.race([error.commitError?.catch((cause: unknown) => cause), nextTurn()]);
   const text = reason instanceof Error ? reason.message : error.message;
-  return new Error(`the store could not be written: ${text}`, { cause: error });
+  return new Error(`cannot write to the store: ${text}`, { cause: error });
 }

@@ -198,7 +198,7 @@ export class LogFiles implements LogDisk {
 
   #lost(path: string): Error {
     this.#lostFile ??= path;
-    return new Error(`${path} was removed, moved or unmounted while it was in use`);
+    return new Error(`${path} was removed, moved, or unmounted while it was in use`);
   }
 
   #forget(name: string): void {

@@ -33,10 +33,10 @@ export function readMarker(path: string): Marker | undefined {
     throw error;
   }
   const marker = parse(text);
-  if (marker === undefined) throw refusal(`${path} is damaged: it should hold {"format":${DATA_FORMAT}}`);
+  if (marker === undefined) throw refusal(`${path} is damaged: it must contain {"format":${DATA_FORMAT}}`);
   if (marker.format > DATA_FORMAT) {
     throw refusal(
-      `${dirname(path)} has data format ${marker.format}, made by a newer Roster; this one knows ${DATA_FORMAT} and older`,
+      `${dirname(path)} was written by a newer version of Roster (data format ${marker.format}); this version supports formats up to ${DATA_FORMAT}`,
     );
   }
   return marker;

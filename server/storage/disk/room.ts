@@ -58,6 +58,6 @@ function roomOf({ bavail, blocks, bsize }: fs.StatsFs): Room {
 function check(available: number, needed: number): void {
   if (available >= needed) return;
   const mebibytes = (bytes: number) => (bytes / 2 ** 20).toFixed(1);
-  const text = `${mebibytes(needed)} MiB are needed, ${mebibytes(available)} MiB are free`;
+  const text = `${mebibytes(needed)} MiB required, ${mebibytes(available)} MiB available`;
   throw Object.assign(new Error(text), { code: 'ENOSPC' });
 }

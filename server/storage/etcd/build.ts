@@ -83,13 +83,13 @@ export async function buildFromEtcd(path: string, options: BuildOptions): Promis
     }
     if (file.facts.index < head.snapshot.index) {
       const why = `it ends at entry ${file.facts.index}, but the log continues after entry ${head.snapshot.index}`;
-      throw otherError(GrpcStatus.DATA_LOSS, `etcd's database is damaged: ${database}: ${why}`);
+      throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${why}`);
     }
     return await build(path, file, head, options);
   } catch (error) {
     if (!(error instanceof RosterError && error.message.startsWith(UNUSABLE))) throw error;
     const cause = error.message.slice(UNUSABLE.length);
-    throw otherError(GrpcStatus.DATA_LOSS, `etcd's database is damaged: ${database}: ${cause}`, { cause: error });
+    throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${cause}`, { cause: error });
   } finally {
     await file?.close();
   }

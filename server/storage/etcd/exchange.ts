@@ -27,7 +27,7 @@ export function isHalfExchanged(root: string): boolean {
 export function refuseKept(root: string): void {
   const kept = join(root, KEPT);
   if (!fs.existsSync(kept)) return;
-  throw refusal(`${kept} has the files of etcd from an earlier conversion: move or remove that folder first`);
+  throw refusal(`${kept} contains etcd files from an earlier conversion; move or remove that directory first`);
 }
 
 /** Removes what an interrupted conversion has left. */

@@ -48,9 +48,9 @@ export async function readLogHead(folder: string): Promise<LogHead> {
       const state = decode(WalHardState, data);
       commit = state.commit;
       highestTerm = Math.max(highestTerm, state.term);
-    } else if (type !== RecordType.ENTRY) throw damaged(folder, `it has a record of the unknown type ${type}`);
+    } else if (type !== RecordType.ENTRY) throw damaged(folder, `found a record of unknown type ${type}`);
   });
-  if (metadata === undefined) throw damaged(folder, 'it does not name its member');
+  if (metadata === undefined) throw damaged(folder, 'the member metadata is missing');
   // etcd ignores a received snapshot if it stopped before it recorded the new commit index.
   const snapshot = snapshots.findLast(({ index }) => index <= commit) ?? { index: 0, term: 0 };
   return { memberId: metadata.NodeID, clusterId: metadata.ClusterID, snapshot, highestTerm };

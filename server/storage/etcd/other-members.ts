@@ -34,7 +34,7 @@ export async function checkOtherMembers(root: string, member: EtcdMember, option
     const role = removed ? 'which was removed from its' : `one of ${others.length + 1} members of an`;
     const voters = [...(removed || wasLearner ? [] : [self]), ...others.filter(({ isLearner }) => !isLearner)];
     throw refusal(
-      `${root} belongs to ${wasLearner ? 'learner' : 'member'} ${nameOf(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries, including a majority of the voters (${voters.map(nameOf).join(', ')}). Start the one with the highest term, and of these the highest entry, with --force-new-cluster: it becomes the first member of a new cluster. Then add each of the others with \`rosterctl member add\`, and start it with an empty --data-dir and --initial-cluster-state existing`,
+      `${root} belongs to ${wasLearner ? 'learner' : 'member'} ${nameOf(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries; the comparison must include a majority of the voters (${voters.map(nameOf).join(', ')}). Pick the member with the highest term, breaking ties by the highest entry, and start it with --force-new-cluster to make it the first member of a new cluster. Then add each remaining member with \`rosterctl member add\` and start it with an empty --data-dir and --initial-cluster-state existing`,
     );
   }
   const { assumeStopped = [] } = options;

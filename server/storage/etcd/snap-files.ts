@@ -27,7 +27,7 @@ export function readV2Snapshot(path: string): string {
     if (error instanceof RosterError) throw damaged(path, error.message);
     throw error;
   }
-  throw damaged(path, 'its checksum is wrong');
+  throw damaged(path, 'checksum mismatch');
 }
 
 function hex(number: number): string {

@@ -95,7 +95,7 @@ async function buildLocked(root: string, target: string, options: TakeOverOption
   const source = { wal: join(root, 'member', 'wal'), snap: join(root, 'member', 'snap') };
   if (options.walDir !== '' || !fs.existsSync(source.wal)) {
     throw refusal(
-      `the log of etcd is not in ${source.wal}. Stop etcd, copy the folder of its --wal-dir to that place, and start without --wal-dir`,
+      `the etcd write-ahead log is not in ${source.wal}. Stop etcd, copy its --wal-dir directory to that path, and start without --wal-dir`,
     );
   }
   const unlock = await lockDatabase(root);

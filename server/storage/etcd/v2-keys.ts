@@ -42,7 +42,7 @@ export function checkV2Store(v2: V2Store, options: V2Options): void {
   }
   if (v2.uncertainEntry !== undefined && options.dropV2Keys !== true) {
     throw refusal(
-      `cannot tell whether etcd accepted log entry ${v2.uncertainEntry}: it refers to a v2 key or value that is not UTF-8, and etcd's snapshot has lost those bytes. Start etcd with --snapshot-count 1, check the key, write any key, and stop etcd; or run roster convert with --drop-v2-keys`,
+      `cannot determine whether etcd accepted log entry ${v2.uncertainEntry}: it refers to a v2 key or value that is not UTF-8, and etcd's snapshot has lost those bytes. Start etcd with --snapshot-count 1, check the key, write any key, and stop etcd; or run roster convert with --drop-v2-keys`,
     );
   }
 }

@@ -46,7 +46,9 @@ export class EtcdVersion {
     if (exact === undefined || this.#minor < OLDEST_MINOR) return;
     // During a rolling upgrade, a member is one minor version ahead of its cluster.
     if (exact.minor !== this.#minor && exact.minor !== this.#minor + 1) {
-      throw refusal(`--etcd-version names etcd 3.${exact.minor}, but etcd 3.${this.#minor} wrote the directory`);
+      throw refusal(
+        `--etcd-version specifies etcd 3.${exact.minor}, but the directory was written by etcd 3.${this.#minor}`,
+      );
     }
   }
 
@@ -63,7 +65,7 @@ export class EtcdVersion {
     if (first === NEVER) return false;
     if (this.#exact !== undefined) return this.#exact.patch >= (first ?? NEVER);
     throw refusal(
-      `cannot tell whether etcd accepted log entry ${index}: it depends on whether etcd ${rule}, and the directory does not record the exact etcd version. Run roster convert with --etcd-version, set to the version that \`etcd --version\` prints`,
+      `cannot determine whether etcd accepted log entry ${index}: it depends on whether etcd ${rule}, and the directory does not record the exact etcd version. Run roster convert with --etcd-version, set to the version that \`etcd --version\` prints`,
     );
   }
 }

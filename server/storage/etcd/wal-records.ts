@@ -40,7 +40,7 @@ export function walFiles(folder: string): WalFile[] {
   for (const [i, { path, sequence }] of files.entries()) {
     const before = files[i - 1];
     if (before !== undefined && before.sequence + 1 !== sequence) {
-      throw damaged(path, `the file before it is missing: ${before.path} is number ${before.sequence}`);
+      throw damaged(path, `the preceding file is missing: ${before.path} has sequence number ${before.sequence}`);
     }
   }
   return files;
@@ -69,13 +69,14 @@ export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof
       }
       const record = recordAt(bytes, start, start + length);
       if (record?.type === RecordType.CRC) {
-        if (crc !== 0 && record.crc !== crc) throw damaged(path, 'it does not continue the file before it');
+        if (crc !== 0 && record.crc !== crc)
+          throw damaged(path, 'its checksum does not continue from the preceding file');
         crc = record.crc;
       } else {
         const sum = record === undefined ? 0 : crc32c(record.data, crc);
         if (record === undefined || sum !== record.crc) {
           if (isLast && isTorn(bytes, start, end)) return;
-          throw damaged(path, `the checksum of the record at byte ${at} is wrong`);
+          throw damaged(path, `checksum mismatch in the record at byte ${at}`);
         }
         crc = sum;
         yield record;
@@ -86,12 +87,12 @@ export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof
 }
 
 export function damaged(path: string, why: string): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, `etcd's log is damaged: ${path}: ${why}`);
+  return otherError(GrpcStatus.DATA_LOSS, `the etcd log is damaged: ${path}: ${why}`);
 }
 
 function readFile(path: string): Buffer {
   const { size } = fs.statSync(path);
-  if (size > FILE_BYTES_MAX) throw damaged(path, `it has ${size} bytes, more than etcd writes to one file`);
+  if (size > FILE_BYTES_MAX) throw damaged(path, `the file is larger than any etcd log file (${size} bytes)`);
   return fs.readFileSync(path);
 }
 

@@ -77,5 +77,5 @@ export async function newestGood(
     }
   }
   const until = untilMs === Number.POSITIVE_INFINITY ? '' : ` from before ${new Date(untilMs).toISOString()}`;
-  throw otherError(GrpcStatus.NOT_FOUND, `${folder} has no good snapshot${until}`);
+  throw otherError(GrpcStatus.NOT_FOUND, `${folder} contains no valid snapshot${until}`);
 }

@@ -15,7 +15,7 @@ export async function backupSource(path: string, untilMs: number): Promise<Backu
   if (found?.isDirectory() !== true) return undefined;
   const notes: string[] = [];
   const { path: file } = await newestGood(path, untilMs, (damaged, { message }) => {
-    notes.push(`passed over ${damaged}: ${message}`);
+    notes.push(`skipped ${damaged}: ${message}`);
   });
   if ((await backupFiles(path, 'changes')).length === 0) return { file, notes };
   return { file, notes, changesAfter: (revision) => noted(path, revision, untilMs, notes) };
@@ -36,6 +36,6 @@ async function* noted(
   }
   if (timeMs > 0)
     notes.push(
-      `added ${count} archived ${count === 1 ? 'revision' : 'revisions'}, up to ${new Date(timeMs).toISOString()}`,
+      `replayed ${count} archived ${count === 1 ? 'revision' : 'revisions'}, up to ${new Date(timeMs).toISOString()}`,
     );
 }

@@ -12,7 +12,7 @@ import { isFolderLockName } from '../disk/folder-lock.ts';
 export async function backupDataDir(from: string, to: string): Promise<void> {
   const [source, target] = [resolve(from), resolve(to)];
   if (!fs.existsSync(join(source, 'roster.json'))) {
-    throw refusal(`${from} is not a data directory of Roster; for one of etcd, use etcdctl backup`);
+    throw refusal(`${from} is not a Roster data directory; for an etcd data directory, use etcdctl backup`);
   }
   if (fs.existsSync(target) && fs.readdirSync(target).length > 0)
     throw refusal(`the backup directory ${to} is not empty`);

@@ -85,8 +85,8 @@ export async function* archivedChanges(
 function missing(folder: string, reached: number, next: number, reachedMs: number): Error {
   const remedy =
     reachedMs === 0
-      ? 'restore a later time'
-      : `--until ${new Date(reachedMs).toISOString()} is the last time before them`;
-  const text = `${folder} lacks the changes of the revisions ${reached + 1} to ${next}: ${remedy}`;
+      ? 'restore to a later point in time'
+      : `use --until ${new Date(reachedMs).toISOString()} to restore to the last point before the gap`;
+  const text = `${folder} is missing revisions ${reached + 1} to ${next}; ${remedy}`;
   return otherError(GrpcStatus.DATA_LOSS, text);
 }

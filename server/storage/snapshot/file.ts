@@ -57,13 +57,16 @@ export class SnapshotFile {
   static async open(path: string, options: SnapshotFileOptions = {}): Promise<SnapshotFile> {
     const handle = await open(path, 'r').catch((error: unknown) => {
       const code = systemCode(error);
-      const why = code === 'ENOENT' ? 'no such file or folder' : code || String(error);
+      const why = code === 'ENOENT' ? 'no such file or directory' : code || String(error);
       throw otherError(GrpcStatus.NOT_FOUND, `cannot read the snapshot ${path}: ${why}`);
     });
     try {
       const stats = await handle.stat();
       if (stats.isDirectory()) {
-        throw otherError(GrpcStatus.INVALID_ARGUMENT, `cannot read the snapshot ${path}: it is a folder, not a file`);
+        throw otherError(
+          GrpcStatus.INVALID_ARGUMENT,
+          `cannot read the snapshot ${path}: it is a directory, not a file`,
+        );
       }
       const { size } = stats;
       const hashed = size % BLOCK_BYTES === HASH_BYTES;
@@ -155,7 +158,7 @@ function readExactly(handle: FileHandle, offset: number, length: number): Buffer
   const bytes = Buffer.allocUnsafeSlow(length);
   for (let done = 0; done < length; ) {
     const read = readSync(handle.fd, bytes, done, length - done, offset + done);
-    if (read === 0) throw pageError('it ends early');
+    if (read === 0) throw pageError('unexpected end of file');
     done += read;
   }
   return bytes;
@@ -164,7 +167,7 @@ function readExactly(handle: FileHandle, offset: number, length: number): Buffer
 async function checkHash(handle: FileHandle, size: number, hashed: boolean): Promise<void> {
   if (!hashed) {
     throw damaged(
-      `it has ${size} bytes and no hash at its end: it is incomplete, or was copied from a data directory (--skip-hash-check restores it anyway)`,
+      `the file (${size} bytes) has no integrity hash: it is incomplete or was copied from a data directory (use --skip-hash-check to restore it anyway)`,
     );
   }
   const hash = createHash('sha256');
@@ -177,7 +180,7 @@ async function checkHash(handle: FileHandle, size: number, hashed: boolean): Pro
   const expected = await take(HASH_BYTES);
   const actual = hash.digest();
   if (!actual.equals(expected)) {
-    throw damaged(`its SHA-256 is ${actual.toString('hex')}, but should be ${expected.toString('hex')}`);
+    throw damaged(`SHA-256 mismatch: got ${actual.toString('hex')}, expected ${expected.toString('hex')}`);
   }
 }
 
@@ -187,7 +190,7 @@ function reader(handle: FileHandle): (length: number) => Promise<Buffer> {
     const bytes = Buffer.allocUnsafeSlow(length);
     for (let done = 0; done < length; ) {
       const { bytesRead } = await handle.read(bytes, done, length - done, at);
-      if (bytesRead === 0) throw damaged('it ends early');
+      if (bytesRead === 0) throw damaged('unexpected end of file');
       done += bytesRead;
       at += bytesRead;
     }

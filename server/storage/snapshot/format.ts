@@ -59,22 +59,22 @@ export class SnapshotDecoder {
   }
 
   async head(): Promise<SnapshotFacts> {
-    const start = await this.#take(MAGIC.length + 8, 'its beginning');
+    const start = await this.#take(MAGIC.length + 8, 'the file signature');
     assert(isFormat1(start), 'the file has another format');
     const format = start.readUInt32BE(MAGIC.length);
     if (format !== SNAPSHOT_FORMAT) {
       throw damaged(`it has format ${format}, but this version of Roster reads only format ${SNAPSHOT_FORMAT}`);
     }
     const length = start.readUInt32BE(MAGIC.length + 4);
-    if (length > HEADER_BYTES_MAX) throw damaged(`its header claims ${length} bytes`);
-    const body = await this.#take(length, 'its header');
+    if (length > HEADER_BYTES_MAX) throw damaged(`invalid header length of ${length} bytes`);
+    const body = await this.#take(length, 'the header');
     this.#crc = crc32(body, crc32(start));
-    if ((await this.#take(4, 'its header')).readUInt32BE() !== this.#crc)
-      throw damaged('the checksum of its header is wrong');
+    if ((await this.#take(4, 'the header')).readUInt32BE() !== this.#crc)
+      throw damaged('checksum mismatch in the header');
     try {
       return decode(SnapshotFacts, body);
     } catch (error) {
-      if (error instanceof RosterError) throw damaged(`its header cannot be read: ${error.message}`);
+      if (error instanceof RosterError) throw damaged(`cannot read the header: ${error.message}`);
       throw error;
     }
   }
@@ -82,35 +82,36 @@ export class SnapshotDecoder {
   /** Returns the rows of the next piece, or undefined at the end, when the whole file has been checked. */
   async piece(): Promise<Buffer | undefined> {
     const at = this.#offset;
-    const prefix = await this.#take(PIECE_PREFIX_BYTES, `piece ${this.#pieces + 1}`);
+    const prefix = await this.#take(PIECE_PREFIX_BYTES, `chunk ${this.#pieces + 1}`);
     const length = prefix.readUInt32BE();
     const crc = prefix.readUInt32BE(4);
     if (length === 0) {
       await this.#end(crc);
       return undefined;
     }
-    if (length > PIECE_BYTES_MAX) throw damaged(`the piece at offset ${at} claims ${length} bytes`);
-    const rows = await this.#take(length, `the piece at offset ${at}`);
+    if (length > PIECE_BYTES_MAX) throw damaged(`the chunk at offset ${at} has an invalid length of ${length} bytes`);
+    const rows = await this.#take(length, `the chunk at offset ${at}`);
     this.#crc = crc32(rows, this.#crc);
-    if (this.#crc !== crc) throw damaged(`the checksum of the piece at offset ${at} is wrong`);
+    if (this.#crc !== crc) throw damaged(`checksum mismatch in the chunk at offset ${at}`);
     this.#pieces++;
     return rows;
   }
 
   async #end(crc: number): Promise<void> {
-    const count = await this.#take(4, 'its end');
-    if (crc32(count, this.#crc) !== crc) throw damaged('the checksum at its end is wrong');
+    const count = await this.#take(4, 'the trailer');
+    if (crc32(count, this.#crc) !== crc) throw damaged('checksum mismatch in the trailer');
     if (count.readUInt32BE() !== this.#pieces) {
-      throw damaged(`it has ${this.#pieces} pieces, but should have ${count.readUInt32BE()}`);
+      throw damaged(`found ${this.#pieces} chunks, expected ${count.readUInt32BE()}`);
     }
     const rest = this.#fileBytes - this.#offset;
-    if (rest >= BLOCK_BYTES) throw damaged(`${rest} bytes follow its end`);
-    if ((await this.#take(rest, 'its end')).some((byte) => byte !== 0))
-      throw damaged('unexpected data follows its end');
+    if (rest >= BLOCK_BYTES) throw damaged(`found ${rest} extra bytes after the trailer`);
+    if ((await this.#take(rest, 'the trailer')).some((byte) => byte !== 0))
+      throw damaged('found unexpected data after the trailer');
   }
 
   async #take(length: number, what: string): Promise<Buffer> {
-    if (length > this.#fileBytes - this.#offset) throw damaged(`it ends within ${what} (${this.#fileBytes} bytes)`);
+    if (length > this.#fileBytes - this.#offset)
+      throw damaged(`the file is truncated in ${what} (${this.#fileBytes} bytes)`);
     this.#offset += length;
     return this.#read(length);
   }

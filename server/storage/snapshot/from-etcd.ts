@@ -58,7 +58,7 @@ function* pieces(bucket: Bucket, rows: Iterable<Row>): Generator<StateRow[], voi
   let bytes = 0;
   for (const [key, value] of rows) {
     if (key.length > BACKEND_KEY_BYTES_MAX) {
-      throw pageError(`bucket "${bucket}" has a key of ${key.length} bytes; Roster supports ${BACKEND_KEY_BYTES_MAX}`);
+      throw pageError(`bucket "${bucket}" has a key of ${key.length} bytes; the limit is ${BACKEND_KEY_BYTES_MAX}`);
     }
     piece.push({ bucket: number, key, value });
     bytes += key.length + value.length + ROW_BYTES;
@@ -131,7 +131,7 @@ function* reservedPairs(reader: BboltReader): Generator<Row, undefined> {
 
 /** Removes the mark of a tombstone. */
 function revisionOf(key: ByteString): ByteString {
-  if (revisionIn(Buffer.from(key, 'latin1')) === undefined) throw pageError('a row of bucket "key" has no revision');
+  if (revisionIn(Buffer.from(key, 'latin1')) === undefined) throw pageError('a row in bucket "key" has no revision');
   return key.length > REVISION_BYTES ? key.slice(0, REVISION_BYTES) : key;
 }
 

@@ -73,7 +73,7 @@ function eachPair(path: string, visit: (pair: Pair) => void): Promise<void> {
   return eachRow(path, true, (bucket, row) => {
     if (bucket !== 'key') return;
     const revision = revisionIn(fromByteString(row.key));
-    if (revision === undefined) throw damaged('a pair has no revision');
+    if (revision === undefined) throw damaged('a key-value pair has no revision');
     const { key } = inSnapshot(() => pairHead(row.value));
     visit({ main: revision.main, isTombstone: isTombstoneKey(row.key), key, row });
   });
