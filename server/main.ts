@@ -19,32 +19,32 @@ const EXIT_USAGE = 2;
 
 const help = `usage: roster COMMAND [flags]
 
-  serve         run a member of the store, with etcd's API and flags
-  registrator   register services from Docker, from files, or one command
+  serve         run a cluster member with etcd-compatible APIs and flags
+  registrator   register services from Docker, files, or a wrapped command
                 (registrator exec -- COMMAND)
-  confd         render configuration files from keys, and keep them current
-  dev           run all of these in one process, with a demo
-  init          write the configuration file and the systemd unit of a member
-  config        show the values that roster serve would use, and their sources
-  gateway       forward TCP connections to the members of a cluster
-  grpc-proxy    share the watches, lease renewals and reads of many clients
-  snapshot      check a snapshot file, or restore it into a new data directory
+  confd         render configuration files from keys and keep them up to date
+  dev           run a local demo with a cluster, an agent, and a renderer
+  init          generate a member's configuration file and systemd unit
+  config        show the effective roster serve settings and their sources
+  gateway       forward TCP connections to cluster members
+  grpc-proxy    coalesce watches and lease renewals, and cache reads
+  snapshot      verify a snapshot or restore it to a new data directory
   convert       convert an etcd data directory
-  recover       check the data directory of a stopped member, or start again
-                from its database when its log is lost
-  version       print versions
+  recover       check a stopped member's data directory, or recover from a lost
+                write-ahead log
+  version       print version information
 
-For the flags of a command, run roster COMMAND --help.
+Run roster COMMAND --help to list a command's flags.
 `;
 
 const devHelp = `usage: roster dev
 
-Starts a store, an agent, a renderer and two demo services in one process, and
-prints what happens. It takes no flags. Ctrl-C stops everything.
+Starts a single-member cluster, an agent, a renderer, and two demo services in
+one process and prints their activity. Takes no flags. Press Ctrl-C to stop.
 
-Clients reach the store on port 2379, or on a free port if that one is in use.
-All files are in a new folder below $TMPDIR (default: /tmp), which is removed at
-the end.
+The cluster listens on port 2379, or on a free port if 2379 is in use. All files
+are kept in a temporary directory under $TMPDIR (default: /tmp), which is
+removed on exit.
 `;
 
 type Command = (args: string[]) => Promise<number>;
@@ -194,7 +194,7 @@ async function serve(args: string[]): Promise<number> {
   void server.joined.then(() => manager.ready(() => server.isAlive()));
   const reason = await Promise.race([server.ended, aborted(signal).then(() => 'stopped' as const)]);
   manager.stopping();
-  if (reason === 'stopped') log.info('stopping; waiting for calls in progress');
+  if (reason === 'stopped') log.info('stopping; waiting for in-flight requests');
   await server.stop();
   await audit?.close();
   return reason === 'stopped' || reason === 'removed' ? 0 : EXIT_FAILURE;
@@ -203,13 +203,13 @@ async function serve(args: string[]): Promise<number> {
 /** Logs the settings that may not have the effect that the operator expects. */
 function tell({ ignored, older, warnings }: ServeConfiguration, log: Logger): void {
   for (const warning of warnings) log.warn(warning);
-  if (older.length > 0) log.warn({ flags: older }, 'some flags have newer names');
-  if (ignored.length > 0) log.warn({ flags: ignored }, 'flags without effect in Roster are ignored');
+  if (older.length > 0) log.warn({ flags: older }, 'some flags have been renamed');
+  if (ignored.length > 0) log.warn({ flags: ignored }, 'ignoring flags that have no effect in Roster');
 }
 
 async function dev(args: string[]): Promise<number> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return say(devHelp);
-  if (args.length > 0) throw new UsageError(`roster dev takes no arguments, found ${JSON.stringify(args[0])}`);
+  if (args.length > 0) throw new UsageError(`roster dev takes no arguments, got ${JSON.stringify(args[0])}`);
   const { runDev } = await import('./programs/dev/dev.ts');
   await runDev(stopSignal([...STOP_SIGNALS, 'SIGHUP']));
   return 0;
@@ -226,7 +226,9 @@ function warnOfBytes(argv: readonly string[]): void {
   if (!argv.some((arg) => arg.includes(REPLACEMENT))) return;
   argumentBytes(argv)?.forEach((bytes, i) => {
     if (utf8ToText(bytes) !== undefined) return;
-    process.stderr.write(`roster: argument ${i + 1} is not UTF-8, and is used as ${JSON.stringify(argv[i])}\n`);
+    process.stderr.write(
+      `roster: argument ${i + 1} is not valid UTF-8; interpreting it as ${JSON.stringify(argv[i])}\n`,
+    );
   });
 }
 
@@ -252,7 +254,7 @@ async function main(argv: string[]): Promise<number> {
 function failed(error: unknown): void {
   if (error instanceof UsageError) {
     process.stderr.write(
-      `roster: ${error.message}\nRun roster help for the commands, and roster COMMAND --help for their flags.\n`,
+      `roster: ${error.message}\nRun roster help to list commands, or roster COMMAND --help to list flags.\n`,
     );
     process.exitCode = EXIT_USAGE;
   } else if (error instanceof RosterError) {

@@ -107,7 +107,7 @@ export class AuditLog implements AuditSink {
         await this.#writePart();
         this.#failing = false;
       } catch (error) {
-        if (!this.#failing) this.#log.warn({ error, path: this.#path }, 'cannot write the audit log; trying again');
+        if (!this.#failing) this.#log.warn({ error, path: this.#path }, 'cannot write the audit log; retrying');
         this.#failing = true;
         if (this.#closing) return;
         await pause(RETRY_MS, undefined, { ref: false });

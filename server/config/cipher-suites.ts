@@ -43,7 +43,7 @@ export function openSslCiphers(names: readonly string[]): string | undefined {
       const known = Object.hasOwn(openSslNames, name) ? openSslNames[name] : undefined;
       if (known === undefined) {
         throw new UsageError(
-          `--cipher-suites: unexpected TLS cipher suite ${JSON.stringify(name)}; supported are ${[...TLS13, ...Object.keys(openSslNames)].join(', ')}`,
+          `--cipher-suites: unexpected TLS cipher suite ${JSON.stringify(name)}; supported suites: ${[...TLS13, ...Object.keys(openSslNames)].join(', ')}`,
         );
       }
       if (!here.has(known.toLowerCase()))

@@ -70,7 +70,7 @@ export function parseConfigFile(content: string, path: string, known: KnownKeys)
   const document = readDocument(content, path);
   if (document === undefined || document.data === null) return [];
   const root = document.data;
-  if (!isObject(root)) throw new UsageError(`${path}: must be keys and values, such as "name: a"`);
+  if (!isObject(root)) throw new UsageError(`${path}: must be a YAML mapping, such as "name: a"`);
   const lineOf = (...keys: string[]) => document.lineOf(keys);
 
   const settings: FileSetting[] = [];
@@ -90,8 +90,7 @@ export function parseConfigFile(content: string, path: string, known: KnownKeys)
       continue;
     }
     if (value === null) continue;
-    if (!isObject(value))
-      throw new UsageError(`${path}:${lineOf(key)}: ${JSON.stringify(key)} must have keys below it`);
+    if (!isObject(value)) throw new UsageError(`${path}:${lineOf(key)}: ${JSON.stringify(key)} must be a mapping`);
     for (const [inner, innerValue] of Object.entries(value)) {
       const line = lineOf(key, inner);
       const name = Object.hasOwn(section, inner) ? section[inner] : undefined;
@@ -113,7 +112,7 @@ function readDocument(content: string, path: string): YamlDocument | undefined {
     if (!(error instanceof FormatError)) throw error;
     throw new UsageError(`${path}:${error.line}: ${error.reason}`);
   }
-  throw new UsageError(`${path}: must have one YAML document, not several`);
+  throw new UsageError(`${path}: must contain a single YAML document`);
 }
 
 function meant(key: string, names: Iterable<string>): string {
@@ -125,7 +124,7 @@ function meant(key: string, names: Iterable<string>): string {
 function textOf(value: unknown, duration: boolean, source: string): string {
   if (value === null || value === undefined) return '';
   if (Array.isArray(value)) return value.map((part) => textOf(part, duration, source)).join(',');
-  if (typeof value === 'object') throw new UsageError(`${source}: must be a plain value or a list`);
+  if (typeof value === 'object') throw new UsageError(`${source}: must be a scalar or a list`);
   if (duration && typeof value === 'number' && value !== 0) return `${value}ns`;
   return String(value as string | number | boolean | bigint);
 }

@@ -8,32 +8,32 @@ import { duration, flag, list, literal, text } from '../../lib/flags/values.ts';
 
 /** Used by every command that looks up SRV records: members, gateway and proxy. */
 export const srvFlags = {
-  'discovery-srv': text('', 'DNS domain whose SRV records list the members'),
-  'discovery-srv-name': text('', 'suffix of the service name in these records: _etcd-server-NAME._tcp'),
-  'discovery-dns-servers': list('DNS servers to use, as address or address:port (default: those of the system)'),
+  'discovery-srv': text('', 'DNS domain to query for SRV records of the members'),
+  'discovery-srv-name': text('', 'suffix for the SRV service name, as in _etcd-server-NAME._tcp'),
+  'discovery-dns-servers': list('DNS servers to query, as address or address:port (default: the system resolvers)'),
 } as const satisfies FlagTable;
 
 export const discoveryFlags = {
   ...srvFlags,
-  'discovery-token': text('', 'name of the new cluster at the discovery service'),
+  'discovery-token': text('', 'token that identifies the new cluster to the discovery service'),
   'discovery-endpoints': list(
-    'endpoints of the discovery service: a running etcd or Roster cluster through which the first members of a new cluster find each other',
+    'endpoints of the discovery service, an existing etcd or Roster cluster that the initial members use to find each other',
   ),
-  'discovery-dial-timeout': duration(2000, 1, 'time limit for a connection to the discovery service'),
-  'discovery-request-timeout': duration(5000, 1, 'time limit for a request to the discovery service'),
+  'discovery-dial-timeout': duration(2000, 1, 'timeout for connecting to the discovery service'),
+  'discovery-request-timeout': duration(5000, 1, 'timeout for requests to the discovery service'),
   'discovery-insecure-transport': flag(
     true,
-    'connect without TLS to endpoints of the discovery service that have no http:// or https://',
+    'connect without TLS to discovery endpoints that have no http:// or https:// scheme',
   ),
   'discovery-insecure-skip-tls-verify': flag(
     false,
-    'DANGEROUS: do not verify the certificate of the discovery service',
+    "DANGEROUS: skip verification of the discovery service's certificate",
   ),
   'discovery-cert': text('', 'client certificate for the discovery service (PEM file)'),
-  'discovery-key': text('', 'private key of --discovery-cert (PEM file)'),
-  'discovery-cacert': text('', 'CA certificates that verify the discovery service (PEM file)'),
-  'discovery-user': literal('', 'user at the discovery service, as NAME or NAME:PASSWORD'),
-  'discovery-password': literal('', 'password of --discovery-user'),
+  'discovery-key': text('', 'private key for --discovery-cert (PEM file)'),
+  'discovery-cacert': text('', 'CA certificates used to verify the discovery service (PEM file)'),
+  'discovery-user': literal('', 'username for the discovery service, as NAME or NAME:PASSWORD'),
+  'discovery-password': literal('', 'password for --discovery-user'),
 } as const satisfies FlagTable;
 
 export type DiscoveryFlags = FlagValues<typeof discoveryFlags>;
@@ -48,15 +48,16 @@ export function checkDiscoveryFlags(flags: DiscoveryFlags & { readonly 'initial-
     );
   }
   if (endpoints.length > 0 !== (flags['discovery-token'] !== '')) {
-    throw new UsageError('--discovery-endpoints and --discovery-token must be given together');
+    throw new UsageError('--discovery-endpoints and --discovery-token must be set together');
   }
   // The token becomes part of keys.
-  if (/[/\s]/.test(flags['discovery-token'])) throw new UsageError('--discovery-token must have no slash and no space');
+  if (/[/\s]/.test(flags['discovery-token']))
+    throw new UsageError('--discovery-token must not contain slashes or spaces');
   if ((flags['discovery-cert'] === '') !== (flags['discovery-key'] === '')) {
-    throw new UsageError('--discovery-cert and --discovery-key must be given together');
+    throw new UsageError('--discovery-cert and --discovery-key must be set together');
   }
   if (flags['discovery-srv'] === '' && flags['discovery-srv-name'] !== '') {
-    throw new UsageError('--discovery-srv-name needs --discovery-srv');
+    throw new UsageError('--discovery-srv-name requires --discovery-srv');
   }
   return flags['discovery-srv'] !== '' || endpoints.length > 0;
 }

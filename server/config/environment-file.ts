@@ -26,9 +26,10 @@ export function parseEnvironmentFile(content: string, path: string): FileVariabl
     }
     const begun = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/.exec(line);
     const number = lineNumber(text, at);
-    if (begun === null) throw new UsageError(`${path}:${number}: ${JSON.stringify(line)} must be NAME=value`);
+    if (begun === null)
+      throw new UsageError(`${path}:${number}: ${JSON.stringify(line)} must have the form NAME=value`);
     const read = readValue(text, at + begun[0].length);
-    if (read === undefined) throw new UsageError(`${path}:${number}: the quote in ${begun[1]} is not closed`);
+    if (read === undefined) throw new UsageError(`${path}:${number}: unterminated quote in ${begun[1]}`);
     variables.push({ name: begun[1]!, value: read.value, line: number });
     at = read.end + 1;
   }

@@ -34,14 +34,14 @@ const bool = flag(false, '').parse;
 /** The gates that were set, by name or by stage. */
 export const featureGates: Flag<ReadonlyMap<string, boolean>> = {
   initial: new Map(),
-  help: `switches of etcd as name=true|false, comma-separated: ${Object.keys(FEATURE_GATES).join(', ')}`,
+  help: `etcd feature gates, as comma-separated name=true|false pairs: ${Object.keys(FEATURE_GATES).join(', ')}`,
   parse(text) {
     const named = new Map<string, boolean>();
     const ofStage = new Map<string, boolean>();
     for (const part of text.split(',').map((piece) => piece.trim())) {
       if (part === '') continue;
       const [name = '', value] = part.split('=', 2).map((piece) => piece.trim());
-      if (value === undefined) throw new UsageError(`missing bool value for feature gate ${name}: write ${name}=true`);
+      if (value === undefined) throw new UsageError(`missing bool value for feature gate ${name}: use ${name}=true`);
       if (Object.hasOwn(FEATURE_GATES, name)) named.set(name, bool(value));
       else if (Object.hasOwn(STAGES, name)) ofStage.set(name, bool(value));
       else {

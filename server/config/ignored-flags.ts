@@ -54,7 +54,7 @@ export const ignoredFlags = {
   'distributed-tracing-service-name': text('etcd', 'name in traces'),
   'distributed-tracing-instance-id': text('', 'name in traces'),
   'distributed-tracing-sampling-rate': whole(0, 0, 1_000_000, 'traces per million requests'),
-  proxy: off('mode of the v2 proxy', 'off', 'etcd 3.6 has removed the v2 proxy'),
+  proxy: off('mode of the v2 proxy', 'off', 'the v2 proxy was removed in etcd 3.6'),
   'proxy-failure-wait': whole(5000, 0, COUNT_MAX, 'of the v2 proxy'),
   'proxy-refresh-interval': whole(30_000, 0, COUNT_MAX, 'of the v2 proxy'),
   'proxy-dial-timeout': whole(1000, 0, COUNT_MAX, 'of the v2 proxy'),
@@ -62,7 +62,7 @@ export const ignoredFlags = {
   'proxy-read-timeout': whole(0, 0, COUNT_MAX, 'of the v2 proxy'),
   'discovery-keepalive-time': duration(2000, 0, 'Roster detects dead connections without a setting'),
   'discovery-keepalive-timeout': duration(6000, 0, 'Roster detects dead connections without a setting'),
-  'discovery-fallback': off('what to do when discovery fails', 'exit', 'etcd 3.6 has removed the v2 proxy'),
+  'discovery-fallback': off('what to do when discovery fails', 'exit', 'the v2 proxy was removed in etcd 3.6'),
   ...Object.fromEntries(
     [
       'cluster-active-size',

@@ -27,7 +27,8 @@ export function parseInitialCluster(value: string): Map<string, string[]> {
   const members = new Map<string, string[]>();
   for (const part of value.split(',')) {
     const at = part.indexOf('=');
-    if (at <= 0) throw new UsageError(`--initial-cluster: ${JSON.stringify(part)} must be name=http://host:port`);
+    if (at <= 0)
+      throw new UsageError(`--initial-cluster: ${JSON.stringify(part)} must have the form name=http://host:port`);
     const name = part.slice(0, at).trim();
     members.set(name, [...(members.get(name) ?? []), checkUrl(part.slice(at + 1).trim())]);
   }

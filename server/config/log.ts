@@ -28,12 +28,13 @@ const FILE_MODE = 0o600;
 /** --log-outputs */
 export const logOutputs: Flag<readonly string[]> = {
   initial: ['default'],
-  help: "where the log goes: 'stderr', 'stdout', or the paths of files, comma-separated",
+  help: "comma-separated log destinations: 'stderr', 'stdout', or file paths",
   parse(value) {
     const outputs = value.split(',').map((part) => part.trim());
-    if (outputs.includes('')) throw new UsageError('must be words or paths, separated by commas');
+    if (outputs.includes(''))
+      throw new UsageError("must be a comma-separated list of 'stderr', 'stdout', or file paths");
     if (outputs.includes('default') && outputs.length > 1) {
-      throw new UsageError('multi logoutput for "default" is not supported yet: write stderr');
+      throw new UsageError('multi logoutput for "default" is not supported yet: use stderr');
     }
     return [...new Set(outputs)];
   },

@@ -116,7 +116,7 @@ export const refusedFlags: Readonly<Record<string, string>> = {
   peers: 'use --initial-cluster',
   'peers-file': 'use --initial-cluster',
   discovery:
-    'the v2 discovery service no longer exists: use --discovery-token and --discovery-endpoints, --discovery-srv, or --initial-cluster',
+    'the v2 discovery service has been removed; use --discovery-token with --discovery-endpoints, --discovery-srv, or --initial-cluster',
   'discovery-proxy':
-    'the v2 discovery service no longer exists: use --discovery-token and --discovery-endpoints, --discovery-srv, or --initial-cluster',
+    'the v2 discovery service has been removed; use --discovery-token with --discovery-endpoints, --discovery-srv, or --initial-cluster',
 };

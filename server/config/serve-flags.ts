@@ -44,171 +44,175 @@ export const DEFAULT_PEER_URL = 'http://localhost:2380';
 export const ORIGINS_BY_DEFAULT: readonly string[] = ['*'];
 
 export const serveFlags = {
-  name: text('default', 'human-readable name of this member'),
-  'data-dir': literal('', 'directory that holds all data of this member (default: NAME.etcd)'),
+  name: text('default', 'human-readable name for this member'),
+  'data-dir': literal('', 'path to the data directory (default: NAME.etcd)'),
   'wal-dir': literal(
     '',
-    'directory for the write-ahead log, to put it on another disk; used only when the data directory is created',
+    'dedicated directory for the write-ahead log, such as on a separate disk; applies only when the data directory is created',
   ),
   'snapshot-count': whole(
     10_000,
     1,
     100_000_000,
-    'accepted, without effect: the log is truncated as soon as the database has its entries',
+    'has no effect: the log is truncated as soon as its entries are in the database',
   ),
   'snapshot-catchup-entries': whole(
     5000,
     1,
     100_000_000,
-    'number of log entries kept for followers that are slightly behind',
+    'number of log entries to retain so that slow followers can catch up',
   ),
-  'heartbeat-interval': whole(100, 1, 60_000, 'time between two heartbeats of the leader, in milliseconds'),
+  'heartbeat-interval': whole(100, 1, 60_000, 'interval between leader heartbeats, in milliseconds'),
   'election-timeout': whole(
     1000,
     10,
     50_000,
-    'time without a heartbeat after which a follower calls an election, in milliseconds; at least 5 times the heartbeat interval',
+    'how long a follower waits for a heartbeat before starting an election, in milliseconds; must be at least 5 times the heartbeat interval',
   ),
   'initial-election-tick-advance': flag(
     true,
-    'call the first election soon after the start, not only after a whole election timeout',
+    'start the first election soon after startup instead of waiting a full election timeout',
   ),
-  'pre-vote': flag(
-    true,
-    'ask the other members whether an election could be won before calling it; avoids needless elections',
-  ),
-  'listen-peer-urls': urls([DEFAULT_PEER_URL], 'URLs on which this member accepts connections of other members'),
-  'listen-client-urls': urls(['http://localhost:2379'], 'URLs on which this member accepts clients'),
+  'pre-vote': flag(true, 'check that an election can be won before starting it, which avoids disruptive elections'),
+  'listen-peer-urls': urls([DEFAULT_PEER_URL], 'URLs to listen on for peer traffic'),
+  'listen-client-urls': urls(['http://localhost:2379'], 'URLs to listen on for client traffic'),
   'advertise-client-urls': urls(
     ['http://localhost:2379'],
-    'URLs under which clients reach this member, as told to clients and other members; required with --listen-client-urls',
+    'client URLs to advertise to clients and other members; required with --listen-client-urls',
   ),
-  'initial-advertise-peer-urls': urls([DEFAULT_PEER_URL], 'URLs under which the other members reach this one'),
+  'initial-advertise-peer-urls': urls([DEFAULT_PEER_URL], 'peer URLs to advertise to the other members'),
   'initial-cluster': text(
     '',
-    'members of a new cluster, as NAME=PEER-URL,...; used only at the first start (default: this member alone)',
+    'initial cluster members, as NAME=PEER-URL,...; used only on first start (default: this member only)',
   ),
   ...discoveryFlags,
-  'initial-cluster-state': choice('new', ['new', 'existing'], "'new' to start a new cluster, 'existing' to join one"),
+  'initial-cluster-state': choice('new', ['new', 'existing'], "'new' to bootstrap a cluster, 'existing' to join one"),
   'initial-cluster-token': literal(
     'etcd-cluster',
-    'name that keeps clusters apart that have the same members; the same on all members',
+    'token that distinguishes clusters with the same member list; must be the same on all members',
   ),
-  'strict-reconfig-check': flag(true, 'refuse membership changes after which the cluster would have no quorum'),
-  'max-learners': whole(1, 1, 1000, 'maximum number of learners, which are members that do not vote yet'),
+  'strict-reconfig-check': flag(true, 'reject membership changes that would cause quorum loss'),
+  'max-learners': whole(1, 1, 1000, 'maximum number of learners (non-voting members)'),
   'force-new-cluster': flag(
     false,
-    'DANGEROUS: keep the data and remove all other members; only for a cluster that has lost its majority for good',
+    'DANGEROUS: keep the data and remove all other members; use only after permanent quorum loss',
   ),
   'backend-batch-interval': duration(
     BATCH_INTERVAL_MS,
     0,
-    'maximum time until a change is copied from the log to the database; it is durable before that (0: 5s; etcd: 100ms)',
+    'maximum delay before changes, already durable in the log, are flushed to the database (0: 5s; etcd: 100ms)',
   ),
   'backend-batch-limit': whole(
     10_000,
     0,
     10_000_000,
-    'number of changes after which they are copied at once (0: 10000)',
+    'number of pending changes that triggers an immediate flush to the database (0: 10000)',
   ),
   'quota-backend-bytes': whole(
     0,
     Number.MIN_SAFE_INTEGER,
     Number.MAX_SAFE_INTEGER,
-    'maximum size of all keys and their history, in bytes; above it, writes are refused (0: 2 GiB, negative: unlimited)',
+    'storage quota for keys and their history, in bytes; writes are rejected once it is exceeded (0: 2 GiB, negative: unlimited)',
   ),
   'quota-manual-disarm': flag(
     false,
-    'keep the NOSPACE alarm until `alarm disarm`, as etcd does, instead of clearing it when there is space again',
+    'keep the NOSPACE alarm active until `alarm disarm`, as etcd does, instead of clearing it when space is freed',
   ),
-  'corrupt-check-time': duration(0, 0, 'interval at which the leader compares the data of all members (0: never)'),
+  'corrupt-check-time': duration(
+    0,
+    0,
+    "interval between the leader's data consistency checks across members (0: disabled)",
+  ),
   'experimental-initial-corrupt-check': flag(
     false,
-    'compare the data with the other members before the start, and refuse to start if it differs',
+    'compare data with the other members at startup and exit if it differs',
   ),
   'quota-compaction-floor': whole(
     1000,
     -1,
     Number.MAX_SAFE_INTEGER,
-    'auto-compaction removes history early when the quota is nearly used up, but keeps this many revisions (-1: never early)',
+    'minimum number of revisions to keep when auto-compaction runs early because the quota is nearly full (-1: never compact early)',
   ),
   'auto-compaction-mode': choice(
     'periodic',
     ['periodic', 'revision'],
-    "what --auto-compaction-retention counts: 'periodic' for time, 'revision' for revisions",
+    "how to interpret --auto-compaction-retention: 'periodic' for a duration, 'revision' for a number of revisions",
   ),
   'auto-compaction-retention': text(
     '0',
-    'history to keep: hours (1), a duration (30m) or, with mode revision, a number of revisions (0: all history)',
+    'history to retain: hours (1), a duration (30m), or a number of revisions in revision mode (0: keep all history)',
   ),
   'max-txn-ops': whole(128, 1, 1_000_000, 'maximum number of operations in a transaction'),
-  'max-request-bytes': whole(1_572_864, 1, REQUEST_BYTES_MAX, 'maximum size of a request, in bytes'),
+  'max-request-bytes': whole(1_572_864, 1, REQUEST_BYTES_MAX, 'maximum request size, in bytes'),
   'max-concurrent-streams': whole(
     10_000,
     1,
     UINT32_MAX,
-    'maximum number of concurrent HTTP/2 streams of a connection (etcd: unlimited)',
+    'maximum number of concurrent HTTP/2 streams per connection (etcd: unlimited)',
   ),
   'grpc-keepalive-min-time': durationOrOff(
     5000,
-    'minimum time between two pings of a client; clients that ping more often are disconnected (0: no limit)',
+    'minimum interval between client pings; clients that ping more often are disconnected (0: no limit)',
   ),
-  'grpc-keepalive-interval': durationOrOff(
-    7_200_000,
-    'time without traffic after which the server pings a client (0: never)',
-  ),
+  'grpc-keepalive-interval': durationOrOff(7_200_000, 'idle time before the server pings a client (0: never)'),
   'grpc-keepalive-timeout': durationOrOff(
     20_000,
-    'time a client has to answer such a ping before its connection is closed (0: the server never pings)',
+    'how long to wait for a ping response before closing the connection (0: disable pings)',
   ),
   'enable-grpc-gateway': flag(true, 'serve the JSON API under /v3'),
   console: choice('on', ['on', 'read-only', 'off'], "web console under /console: 'on', 'read-only', or 'off'"),
-  'enable-v2': flag(true, "serve etcd's v2 API under /v2, with the same keys"),
+  'enable-v2': flag(true, 'serve the etcd v2 API under /v2, sharing its keys with the v3 API'),
   ...tlsFlags,
   'auth-token': text(
     'simple',
-    "kind of login tokens: 'simple', or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m",
+    "authentication token type: 'simple', or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m",
   ),
-  'auth-token-ttl': whole(300, 0, UINT32_MAX, 'time after which an unused simple token expires, in seconds (0: 300)'),
+  'auth-token-ttl': whole(300, 0, UINT32_MAX, 'idle time before a simple token expires, in seconds (0: 300)'),
   'bcrypt-cost': whole(
     BCRYPT_COST,
     BCRYPT_COST_MIN,
     BCRYPT_COST_MAX,
-    'cost of password hashes; each step more doubles the time of a login',
+    'bcrypt cost for password hashes; each increment doubles the time to authenticate',
   ),
   'watch-progress-notify-interval': duration(
     600_000,
     100,
-    'time without events after which a watch created with progress_notify gets a notification',
+    'interval between progress notifications on idle watches that set progress_notify',
   ),
   'feature-gates': featureGates,
   'listen-client-http-urls': optionalUrls(
-    'URLs that serve HTTP only; --listen-client-urls then serve gRPC only (default: both on the same URLs)',
+    'URLs to listen on for HTTP only; --listen-client-urls then serves only gRPC (default: both share the same URLs)',
   ),
-  cors: { ...originList('origins (https://host) whose web pages may call the API'), initial: ORIGINS_BY_DEFAULT },
-  'host-whitelist': wordSet('host names that HTTP requests without TLS may use; protects against DNS rebinding'),
+  cors: {
+    ...originList('origins (https://host) allowed to make cross-origin API requests'),
+    initial: ORIGINS_BY_DEFAULT,
+  },
+  'host-whitelist': wordSet('allowed Host headers for HTTP requests without TLS; protects against DNS rebinding'),
   'listen-metrics-urls': optionalUrls('additional URLs that serve only /metrics, /health, /livez and /readyz'),
-  metrics: choice('basic', ['basic', 'extensive'], "'extensive' adds the duration of each RPC to /metrics"),
-  'enable-pprof': flag(false, 'accepted; /debug/pprof/ explains how to profile Node.js instead'),
-  'warning-unary-request-duration': duration(300, 0, 'log requests that take longer than this (0: none)'),
+  metrics: choice('basic', ['basic', 'extensive'], "level of detail for /metrics; 'extensive' adds RPC durations"),
+  'enable-pprof': flag(false, 'accepted for compatibility; /debug/pprof/ explains how to profile Node.js instead'),
+  'warning-unary-request-duration': duration(
+    300,
+    0,
+    'log a warning for requests that take longer than this (0: disabled)',
+  ),
   'warning-apply-duration': duration(
     100,
     0,
-    'log batches of log entries that take longer than this to apply (0: none)',
+    'log a warning when applying a batch of Raft entries takes longer than this (0: disabled)',
   ),
   logger: choice(
     'zap',
     ['zap', 'capnslog'],
-    "'capnslog', the logger of etcd 3.4 and before, selects --log-format console",
+    "'capnslog', the logger in etcd 3.4 and earlier, selects --log-format console",
   ),
   'log-outputs': logOutputs,
-  'log-level': choice(
-    'info',
-    ['debug', 'info', 'warn', 'error', 'panic', 'fatal'],
-    'minimum severity of the messages that are logged',
+  'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),
+  'log-format': choice('json', ['json', 'console'], "log format: 'json', or 'console' for human-readable output"),
+  'audit-log': literal(
+    '',
+    'path to the audit log, which records each change and each rejected request as a JSON line, omitting values',
   ),
-  'log-format': choice('json', ['json', 'console'], "'json', or 'console' for readable lines"),
-  'audit-log': literal('', 'file that gets a JSON line for each change and each refused call, without values'),
 } as const satisfies FlagTable;
 
 export type ServeFlags = FlagValues<typeof serveFlags>;
@@ -262,7 +266,10 @@ export function readServeConfiguration(args: readonly string[], environment: Env
 function spacesAround(flags: ServeFlags): string[] {
   return (['data-dir', 'wal-dir'] as const)
     .filter((name) => flags[name] !== flags[name].trim())
-    .map((name) => `--${name} ${JSON.stringify(flags[name])} begins or ends with a space, which is part of its name`);
+    .map(
+      (name) =>
+        `--${name} ${JSON.stringify(flags[name])} has a leading or trailing space, which is treated as part of the path`,
+    );
 }
 
 /** Derives values from other flags, and refuses flags that contradict each other. */

@@ -18,27 +18,28 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
 const MEMBER = 'Member';
 const INTRODUCTION = `usage: roster serve [flags]
 
-Runs one member of the store. Without flags, it is a cluster of one member that
-serves only this machine and keeps its data in default.etcd. For other machines:
+Runs a cluster member. Without flags, starts a single-member cluster on
+localhost and stores its data in default.etcd. To accept remote clients:
 
   roster serve --data-dir /var/lib/roster \\
     --listen-client-urls http://10.0.0.1:2379 \\
     --advertise-client-urls http://10.0.0.1:2379
 
-Each flag can also be set by a variable: --data-dir by ETCD_DATA_DIR. The
-flag overrides the variable. To see which values are in force, and where they
-come from, run roster config check with the same flags.
+Every flag has a matching environment variable, such as ETCD_DATA_DIR for
+--data-dir. Flags take precedence. To see the effective values and their
+sources, run roster config check with the same flags.
 
-URLs are http://host:port, https://host:port, or unix:///path and unixs:///path
-for a unix socket without and with TLS.
+URLs have the form http://host:port or https://host:port. For a Unix socket, use
+unix:///path, or unixs:///path with TLS.
 ${VALUES_HELP}`;
 
 const FILES = `Configuration files:
   --config-file ''
-        YAML file with the names of flags as keys, like etcd's; all other flags
-        and all variables are then ignored
+        YAML file keyed by flag name, in etcd's format; if set, all other flags
+        and environment variables are ignored
   --env-file ''
-        file with lines like ETCD_NAME="a"; flags and variables override it
+        file with lines such as ETCD_NAME="a"; flags and environment variables
+        take precedence
 `;
 
 export function serveHelp(): string {
@@ -52,8 +53,8 @@ export function serveHelp(): string {
     INTRODUCTION,
     FILES,
     ...groups,
-    `Flags of etcd that are accepted and have no effect:\n${names(ignoredFlags)}`,
-    `Names of older etcd versions that are still accepted:\n${names(olderFlags)}`,
+    `etcd flags that are accepted but have no effect:\n${names(ignoredFlags)}`,
+    `Flag names from older etcd versions that are still accepted:\n${names(olderFlags)}`,
   ].join('\n');
 }
 

@@ -212,7 +212,7 @@ class Reader<Table extends FlagTable> {
   #warnOfHidden(path: string, hidden: readonly Setting[]): void {
     if (hidden.length === 0) return;
     const written = [...new Set(hidden.map((setting) => setting.written))].join(', ');
-    this.#warnings.push(`the config file ${path} replaces all flags and variables; ignored: ${written}`);
+    this.#warnings.push(`the config file ${path} overrides all flags and environment variables; ignoring ${written}`);
   }
 }
 

@@ -13,9 +13,9 @@ import { readServeConfiguration, type ServeConfiguration, serveFlags } from '../
 
 const HELP = `usage: roster config check [flags]
 
-Takes the flags of roster serve, reads the same variables and files, and prints
-the value of each flag and where it comes from. Starts nothing. If something is
-wrong, prints the reason and exits with code 2.
+Validates the roster serve configuration without starting a member. Reads the
+same flags, environment variables, and files, then prints each flag's value and
+source. If the configuration is invalid, prints the error and exits with code 2.
 `;
 
 /** Returns the text to print. Throws UsageError. */
@@ -24,7 +24,8 @@ export function runConfigCommand(args: readonly string[], environment: Environme
   if (action === undefined || /^--?(?:help|h)$/.test(action) || rest.some((arg) => /^--?(?:help|h)$/.test(arg))) {
     return HELP;
   }
-  if (action !== 'check') throw new UsageError(`unknown command config ${JSON.stringify(action)}: roster config check`);
+  if (action !== 'check')
+    throw new UsageError(`unknown command config ${JSON.stringify(action)}; use roster config check`);
   const configuration = readServeConfiguration(rest, environment);
   readAuthToken(configuration.flags['auth-token']);
   return report(configuration);
@@ -42,9 +43,9 @@ function report({ flags, access, origins, ignored, older, warnings }: ServeConfi
   const [names, values] = [width(0), width(1)];
   const lines = rows.map(([name, value, origin]) => `${name.padEnd(names)}  ${value.padEnd(values)}  ${origin}`);
   if (access.rootPassword !== undefined)
-    lines.push('ETCD_ROOT_PASSWORD (hidden): for the first start of a new cluster');
-  if (older.length > 0) lines.push(`older names: ${older.join(', ')}`);
-  if (ignored.length > 0) lines.push(`accepted without effect: ${ignored.join(', ')}`);
+    lines.push('ETCD_ROOT_PASSWORD (hidden): used only when bootstrapping a new cluster');
+  if (older.length > 0) lines.push(`renamed flags: ${older.join(', ')}`);
+  if (ignored.length > 0) lines.push(`ignored flags: ${ignored.join(', ')}`);
   lines.push(...warnings.map((warning) => `warning: ${warning}`));
   return `${lines.join('\n')}\n`;
 }

@@ -12,23 +12,26 @@ import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-ove
 import { parseVersion } from '../storage/etcd/version.ts';
 
 const flags = {
-  'dry-run': flag(false, 'run all checks and print the counts without changing DIR; needs space for a copy in $TMPDIR'),
+  'dry-run': flag(
+    false,
+    'run all checks and print a summary without modifying DIR; requires space for a copy in $TMPDIR',
+  ),
   'force-new-cluster': flag(
     false,
-    'accept the directory of one of several members, and make it the first member of a new cluster. Stop all others first',
+    'convert one member of a multi-member cluster into the first member of a new cluster; stop all other members first',
   ),
   'assume-stopped': list('with --force-new-cluster: names or IDs of unreachable members that you know are stopped'),
-  'etcd-version': text('', 'exact version of the etcd that last ran on DIR, such as 3.4.23; rarely needed'),
-  'drop-v2-auth': flag(false, 'omit the v2 API users and roles; only v3 authentication then protects the v2 keys'),
+  'etcd-version': text('', 'exact etcd version that last used DIR, such as 3.4.23; rarely needed'),
+  'drop-v2-auth': flag(false, 'omit v2 API users and roles, leaving the v2 keys protected only by v3 authentication'),
   'drop-v2-conflicts': flag(false, 'omit v2 keys that conflict with v3 keys or have unsupported names'),
   'drop-v2-keys': flag(false, 'omit all v2 keys'),
 } as const satisfies FlagTable;
 
 const help = `usage: roster convert DIR [flags]
 
-Converts the data directory of a stopped etcd, 3.4 or later, with all keys and
-their revisions, leases, users and roles. roster serve does the same when it is
-started on such a directory. etcd's files stay unchanged in DIR/member.etcd.
+Converts the data directory of a stopped etcd member (3.4 or later), including
+all keys, revisions, leases, users, and roles. roster serve also converts an
+etcd data directory on startup. The original files are kept in DIR/member.etcd.
 ${describeFlags(flags)}
 `;
 
@@ -38,7 +41,8 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
   const { operands, flagArgs } = splitOperands(flags, args);
   const { values } = parseFlags(flags, flagArgs, {});
   const [dataDir] = operands;
-  if (dataDir === undefined || operands.length > 1) throw new UsageError('roster convert needs one data directory');
+  if (dataDir === undefined || operands.length > 1)
+    throw new UsageError('roster convert requires exactly one data directory');
   const etcdVersion = parseVersion(values['etcd-version']);
   if (etcdVersion === undefined && values['etcd-version'] !== '') {
     throw new UsageError('--etcd-version must be a full version, such as 3.4.23');
@@ -62,11 +66,11 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} ${why}`);
   };
   if (values['dry-run']) {
-    return `${report((await dryRun(options)) ?? notEtcd(), options)}Dry run: ${dataDir} can be converted and is unchanged.\n`;
+    return `${report((await dryRun(options)) ?? notEtcd(), options)}Dry run: ${dataDir} can be converted. No changes were made.\n`;
   }
   const taken = (await takeOver(options)) ?? notEtcd();
-  return `${report(taken, options)}The member can be started: roster serve --data-dir ${dataDir}
-The files of etcd are unchanged in ${taken.kept}. Remove them when you do not need them any more.
+  return `${report(taken, options)}Start the member with: roster serve --data-dir ${dataDir}
+The original etcd files are preserved in ${taken.kept}. Remove them when you no longer need them.
 `;
 }
 

@@ -15,17 +15,17 @@ import { calledBack } from '../storage/disk/called-back.ts';
 import { MARKER } from '../storage/disk/marker.ts';
 
 const flags = {
-  'data-dir': literal('', 'data directory of the member, which must not run'),
+  'data-dir': literal('', 'data directory of the stopped member'),
   'accept-loss': flag(
     false,
-    'let a single member whose log is damaged or missing continue from its database; writes acknowledged in the last seconds before it stopped may be lost',
+    'recover a single-member cluster from its database when the write-ahead log is damaged or missing; writes acknowledged in the last few seconds before it stopped may be lost',
   ),
 } as const satisfies FlagTable;
 
 const help = `usage: roster recover --data-dir DIR [flags]
 
-Checks the log and the database of a stopped member, and makes the same repairs
-as a start.
+Checks a stopped member's write-ahead log and database, and applies the same
+repairs that roster serve applies on startup.
 ${describeFlags(flags)}
 `;
 
@@ -34,17 +34,17 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
   const { values } = parseFlags(flags, [...args], {});
   const dataDir = values['data-dir'];
-  if (dataDir === '') throw new UsageError('roster recover needs --data-dir');
+  if (dataDir === '') throw new UsageError('roster recover requires --data-dir');
   const refuse = (why: string) => () => {
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir}: ${why}`);
   };
-  const nothing = refuse('this is not the data directory of a member');
+  const nothing = refuse('not a Roster data directory');
   if (!fs.existsSync(join(dataDir, MARKER))) nothing();
   const storage = await openStorage({
     dataDir,
     bootstrap: nothing,
     founders: refuse(
-      'the database is missing. Start the member: it rebuilds the database if its log goes back far enough',
+      'the database is missing. Start the member to rebuild it, which works only if the write-ahead log has the full history',
     ),
     forceNewCluster: false,
     acceptLoss: values['accept-loss'],
@@ -61,6 +61,6 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
 database   entries up to ${machine.appliedIndex}, revision ${machine.store.revision}
 log        entries up to ${last}
 last entry ${last} of term ${lastTerm}
-The member can be started.
+The member is ready to start.
 `;
 }

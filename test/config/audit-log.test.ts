@@ -39,7 +39,7 @@ describe('the file of --audit-log', () => {
     const audit = await AuditLog.open(path, { warn: (_fields: object, text: string) => warnings.push(text) } as never);
     const text = 'x'.repeat(WAITING_MAX / 8);
     for (let n = 0; n < 20; n++) audit.add({ n, text });
-    await expect.poll(() => warnings).toEqual(['cannot write the audit log; trying again']);
+    await expect.poll(() => warnings).toEqual(['cannot write the audit log; retrying']);
     rmSync(path);
     audit.reopen();
     await expect.poll(() => existsSync(path) && linesOf(path).length).toBe(7);

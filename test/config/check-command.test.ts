@@ -30,8 +30,8 @@ describe('roster config check', () => {
     expect(rows.get('--max-learners')).toEqual(['1', 'default']);
     expect(rows.get('--data-dir')).toEqual(['m1.etcd', 'derived from other flags']);
     expect(rows.get('--initial-cluster')).toEqual(['m1=http://localhost:2380', 'derived from other flags']);
-    expect(text).toContain('older names: --debug (now --log-level debug)\n');
-    expect(text).toContain('accepted without effect: --max-wals\n');
+    expect(text).toContain('renamed flags: --debug (now --log-level debug)\n');
+    expect(text).toContain('ignored flags: --max-wals\n');
     expect(text).toContain(`warning: unrecognized ${path}:2: ETCD_NOBODY_KNOWS_IT`);
   });
 

@@ -40,10 +40,10 @@ describe('parseEnvironmentFile()', () => {
   });
 
   it.each([
-    ['A=1\nnonsense', 'f:2: "nonsense" must be NAME=value'],
-    ['\nA="open', 'f:2: the quote in A is not closed'],
-    ["A='open\nB=1", 'f:1: the quote in A is not closed'],
-    ['A =1', 'f:1: "A =1" must be NAME=value'],
+    ['A=1\nnonsense', 'f:2: "nonsense" must have the form NAME=value'],
+    ['\nA="open', 'f:2: unterminated quote in A'],
+    ["A='open\nB=1", 'f:1: unterminated quote in A'],
+    ['A =1', 'f:1: "A =1" must have the form NAME=value'],
   ])('rejects %j with file name and line', (content, message) => {
     expect(() => values(content)).toThrow(UsageError);
     expect(() => values(content)).toThrow(message);

@@ -55,7 +55,7 @@ describe('readServeFlags()', () => {
     [['--__proto__', 'x'], 'unexpected argument "--__proto__": flags begin with --'],
     [['--constructor', 'x'], 'unknown flag --constructor: see --help'],
     [['stray'], 'unexpected argument "stray": flags begin with --'],
-    [['--name'], 'flag --name needs a value: human-readable name of this member'],
+    [['--name'], 'flag --name needs a value: human-readable name for this member'],
     [['--max-txn-ops', '0'], 'invalid value "0" for flag --max-txn-ops: must be a whole number from 1 to 1000000'],
     [['--max-txn-ops', '1e3'], 'invalid value "1e3" for flag --max-txn-ops: must be a whole number from 1 to 1000000'],
     [
@@ -78,18 +78,18 @@ describe('readServeFlags()', () => {
       ['--grpc-keepalive-min-time', '5'],
       'invalid value "5" for flag --grpc-keepalive-min-time: must be a duration such as 300ms, 5s or 1h30m',
     ],
-    [['--cert-file', 'a'], '--cert-file and --key-file must be given together'],
-    [['--initial-cluster', 'http://a:1'], '--initial-cluster: "http://a:1" must be name=http://host:port'],
+    [['--cert-file', 'a'], '--cert-file and --key-file must be set together'],
+    [['--initial-cluster', 'http://a:1'], '--initial-cluster: "http://a:1" must have the form name=http://host:port'],
     [['--initial-cluster', 'a=a:1'], '"a:1" must begin with http://, https://, unix:// or unixs://'],
     [['--initial-cluster-state', 'old'], 'must be one of new, existing'],
     [['--max-learners', '0'], 'must be a whole number from 1 to 1000'],
-    [['--peer-key-file', 'a'], '--peer-cert-file and --peer-key-file must be given together'],
+    [['--peer-key-file', 'a'], '--peer-cert-file and --peer-key-file must be set together'],
     [
       ['--listen-peer-urls', 'https://localhost:1'],
       'an https:// URL in --listen-peer-urls needs --peer-cert-file and --peer-key-file',
     ],
-    [['--peer-client-cert-auth'], '--peer-client-cert-auth needs --peer-trusted-ca-file'],
-    [['--peer-cert-allowed-cn', 'a'], '--peer-cert-allowed-cn needs --peer-trusted-ca-file'],
+    [['--peer-client-cert-auth'], '--peer-client-cert-auth requires --peer-trusted-ca-file'],
+    [['--peer-cert-allowed-cn', 'a'], '--peer-cert-allowed-cn requires --peer-trusted-ca-file'],
     [
       [
         '--peer-client-cert-auth',
@@ -97,7 +97,7 @@ describe('readServeFlags()', () => {
         '--peer-cert-allowed-cn=a',
         '--peer-cert-allowed-hostname=b',
       ],
-      '--peer-cert-allowed-cn and --peer-cert-allowed-hostname cannot be given together',
+      '--peer-cert-allowed-cn and --peer-cert-allowed-hostname are mutually exclusive',
     ],
     [
       ['--log-level', 'loud'],
@@ -123,7 +123,9 @@ describe('readServeFlags()', () => {
       'data-dir': '/srv/data ',
       'discovery-password': ' secret ',
     });
-    expect(warnings).toEqual(['--data-dir "/srv/data " begins or ends with a space, which is part of its name']);
+    expect(warnings).toEqual([
+      '--data-dir "/srv/data " has a leading or trailing space, which is treated as part of the path',
+    ]);
   });
 
   it('explains where the quotes in an invalid value come from', () => {

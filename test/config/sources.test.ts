@@ -44,7 +44,7 @@ describe('sources of values', () => {
     const { flags, warnings } = read(['--name', 'flag', `--config-file=${path}`], { ETCD_MAX_LEARNERS: '3' });
     expect(flags).toMatchObject({ name: 'a', 'max-txn-ops': 9, 'max-learners': 1, 'data-dir': 'a.etcd' });
     expect(warnings).toEqual([
-      `the config file ${path} replaces all flags and variables; ignored: --name, ETCD_MAX_LEARNERS`,
+      `the config file ${path} overrides all flags and environment variables; ignoring --name, ETCD_MAX_LEARNERS`,
     ]);
     expect(read([], { ETCD_CONFIG_FILE: path }).flags.name).toBe('a');
     expect(() => read(['--nmae', 'x', '--config-file', path]), 'unknown flags are refused all the same').toThrow(
@@ -166,14 +166,14 @@ socket-options: {reuse-port: true}
       'peer-transport-security:\n  cert-fiel: x\n',
       ':2: unknown key "cert-fiel" in "peer-transport-security": did you mean "cert-file"?',
     ],
-    ['peer-transport-security: x\n', ':1: "peer-transport-security" must have keys below it'],
-    ['name: {a: b}\n', 'must be a plain value or a list'],
-    ['- a\n', 'must be keys and values'],
+    ['peer-transport-security: x\n', ':1: "peer-transport-security" must be a mapping'],
+    ['name: {a: b}\n', 'must be a scalar or a list'],
+    ['- a\n', 'must be a YAML mapping'],
     ['name: "a\n', ':2: Missing closing "quote'],
     ['name: a\nname: b\n', ':2: the name "name" appears twice'],
     ['max-txn-ops: many\n', 'invalid value "many" for key "max-txn-ops" ('],
     ['__proto__: x\n', 'unknown key "__proto__"'],
-    ['discovery: http://x\n', 'is not supported: the v2 discovery service no longer exists'],
+    ['discovery: http://x\n', 'is not supported: the v2 discovery service has been removed'],
   ])('rejects %j and says where the mistake is', (content, message) => {
     expect(() => withFile(content)).toThrow(UsageError);
     expect(() => withFile(content)).toThrow(message);
@@ -227,15 +227,15 @@ describe('flags of other etcd versions', () => {
   it.each([
     [['--max-wals=x'], 'invalid value "x" for flag --max-wals'],
     [['--proxy=on'], 'invalid value "on" for flag --proxy: must be off'],
-    [['--discovery', 'http://x'], 'flag --discovery is not supported: the v2 discovery service no longer exists'],
+    [['--discovery', 'http://x'], 'flag --discovery is not supported: the v2 discovery service has been removed'],
     [
       ['--discovery-srv', 'example.org', '--initial-cluster', 'default=http://a:1'],
       'multiple discovery or bootstrap flags are set',
     ],
-    [['--discovery-token', 'x'], '--discovery-endpoints and --discovery-token must be given together'],
-    [['--discovery-token', 'a/b', '--discovery-endpoints', 'h:1'], '--discovery-token must have no slash'],
-    [['--discovery-srv-name', 'x'], '--discovery-srv-name needs --discovery-srv'],
-    [['--discovery-cert', 'x'], '--discovery-cert and --discovery-key must be given together'],
+    [['--discovery-token', 'x'], '--discovery-endpoints and --discovery-token must be set together'],
+    [['--discovery-token', 'a/b', '--discovery-endpoints', 'h:1'], '--discovery-token must not contain slashes'],
+    [['--discovery-srv-name', 'x'], '--discovery-srv-name requires --discovery-srv'],
+    [['--discovery-cert', 'x'], '--discovery-cert and --discovery-key must be set together'],
     [['--peers=a:1'], 'flag --peers is not supported: use --initial-cluster'],
     [['--debug=maybe'], 'invalid value "maybe" for flag --debug: must be true or false'],
     [['--addr=http://a:1'], 'invalid value "http://a:1" for flag --addr: must be host:port'],

@@ -50,9 +50,9 @@ describe('a single member', () => {
     rmSync(wal(member), { recursive: true });
     await expect(client.put('after', '1', { timeoutMs: 5000 })).rejects.toThrow();
     expect(await member.gone).toBe(1);
-    expect(member.log).toContain('was removed, moved or unmounted while it was in use');
+    expect(member.log).toContain('was removed, moved, or unmounted while it was in use');
     await member.start();
-    expect(member.log).toContain('Nothing is lost');
+    expect(member.log).toContain('No data was lost');
     await expectAll(member);
     await clientOf(member.endpoint).put('later', '1');
     await member.kill();
@@ -80,11 +80,11 @@ describe('a single member', () => {
     expect(await refusal(member)).toContain('roster recover --data-dir DIR --accept-loss');
     const args = ['--data-dir', member.dataDir];
     await expect(runRecoverCommand(args)).rejects.toThrow('there are no log files, but the database is not empty');
-    expect(await runRecoverCommand([...args, '--accept-loss'])).toContain('The member can be started');
+    expect(await runRecoverCommand([...args, '--accept-loss'])).toContain('The member is ready to start');
     await member.start();
     await expectAll(member);
     await member.terminate();
-    expect(await runRecoverCommand(args)).toContain('The member can be started');
+    expect(await runRecoverCommand(args)).toContain('The member is ready to start');
   });
 });
 

@@ -16,7 +16,7 @@ import { runs, setting } from '../support/tier.ts';
  */
 const TAKEOVERS = setting('ROSTER_TAKEOVERS', runs(2));
 const WRITERS = 16;
-const WAITING = /in use by .*: waiting until it ends/;
+const WAITING = /in use by .*; waiting for it to exit/;
 const SERVING = 'serving clients';
 
 let folder: string;

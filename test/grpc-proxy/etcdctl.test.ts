@@ -191,7 +191,7 @@ describe.skipIf(etcdctl === undefined)('roster grpc-proxy start', () => {
       });
       try {
         await expect.poll(() => said, { timeout: 60_000 }).toContain('grpc-proxy: serving clients');
-        expect(said).toContain('"flags":["--dial-keepalive-time"],"msg":"flags without effect in Roster are ignored');
+        expect(said).toContain('"flags":["--dial-keepalive-time"],"msg":"ignoring flags that have no effect in Roster');
         expect(await ctl(address, 'put', 'a', 'b')).toBe('OK\n');
         for (let i = 0; i < 2; i++) expect(await ctl(address, 'get', 'a', '--consistency=s')).toBe('a\nb\n');
         expect(await ctl(address, 'member', 'list')).toContain(', 127.0.0.1:23790, ');

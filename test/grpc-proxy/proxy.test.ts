@@ -308,7 +308,7 @@ describe('the member list', () => {
     const options = { prefix: '/rejected', address: 'one:23790', name: 'one', ttlSeconds: 60 };
     const registration = new Registration({ ...options, client, log });
     undo.push(() => registration.close());
-    await expect.poll(() => log.lines, WAIT).toContain('warn cannot register with the resolver prefix: retrying');
+    await expect.poll(() => log.lines, WAIT).toContain('warn cannot register under the resolver prefix; retrying');
     await direct.delete(schemaKey);
     await expect.poll(() => registration.members(), WAIT).toHaveLength(1);
     expect(await countLeases()).toBe(before + 1);
@@ -318,15 +318,15 @@ describe('the member list', () => {
 describe('the command line of the proxy', () => {
   it.each([
     [['--experimental-leasing-prefix', 'x'], 'is not supported: with leasing, a disconnected proxy'],
-    [['--endpoints-auto-sync-interval', '5s'], 'is not supported: the endpoints come from'],
+    [['--endpoints-auto-sync-interval', '5s'], 'is not supported: use --endpoints or --discovery-srv'],
     [['--resolver-prefix', 'x'], 'invalid resolver-ttl 0'],
     [['--resolver-ttl', '5'], 'invalid resolver-prefix'],
     [['--resolver-prefix', 'x', '--resolver-ttl', '5', '--advertise-client-url='], 'invalid advertise-client-url'],
-    [['--cert', 'x'], '--cert and --key must be given together'],
+    [['--cert', 'x'], '--cert and --key must be set together'],
     [['--listen-addr', 'nowhere'], '--listen-addr: "nowhere" must be host:port'],
-    [['--endpoints', ''], '--endpoints must name at least one member'],
-    [['--trusted-ca-file', 'x'], '--trusted-ca-file needs --cert-file or --auto-tls'],
-    [['--client-crl-file', 'x'], '--client-crl-file needs --trusted-ca-file'],
+    [['--endpoints', ''], '--endpoints must list at least one member'],
+    [['--trusted-ca-file', 'x'], '--trusted-ca-file requires --cert-file or --auto-tls'],
+    [['--client-crl-file', 'x'], '--client-crl-file has no effect without --trusted-ca-file'],
     [['--namespaces', 'x'], 'unknown flag --namespaces: did you mean --namespace?'],
   ])('rejects %j', (args, message) => {
     expect(() => readProxyFlags(args)).toThrow(UsageError);

@@ -55,7 +55,7 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     process.stdout.write(`image: ${Math.round((await sizeOf('roster')) / MEGABYTE)} MB\n`);
     // The file, and the libraries that it needs.
     expect(await sizeOf('roster')).toBeLessThan(statSync(executable!).size + 8 * MEGABYTE);
-    expect(await engine.api('GET', '/containers/roster/logs?stderr=1')).not.toContain('others may read');
+    expect(await engine.api('GET', '/containers/roster/logs?stderr=1')).not.toContain('is accessible to other users');
     await engine.api('DELETE', '/containers/roster?force=1');
   });
 

@@ -57,7 +57,7 @@ describe('roster init', () => {
   it('names the commands for the other machines', () => {
     const { flags } = filesOf('others');
     const { stdout } = init('--name', 'b', '--members', 'a=10.0.0.1,b=10.0.0.2,c=10.0.0.3', ...flags);
-    expect(stdout).toContain(`On the other machines:
+    expect(stdout).toContain(`On the other hosts, run:
   roster init --name a --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
   roster init --name c --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
 `);
@@ -75,7 +75,7 @@ describe('roster init', () => {
 
   it.each([
     [['--members', 'a=10.0.0.1,b'], 'invalid member "b": expected NAME=ADDRESS, such as a=10.0.0.1'],
-    [['--name', 'x', '--members', 'a=10.0.0.1'], 'this member is named x, which --members does not contain'],
+    [['--name', 'x', '--members', 'a=10.0.0.1'], "this member's name, x, is not listed in --members"],
     [['--members', 'a=10.0.0.1,a=10.0.0.2'], 'two members are named a'],
     [['--address', 'http://10.0.0.1'], 'invalid --address "http://10.0.0.1"'],
     [['--name', 'a', '--address', '10.0.0.1', '--members', 'a=10.0.0.1'], 'remove --address'],

@@ -108,12 +108,12 @@ describe('joining a cluster', () => {
     [
       'the member was not added',
       three,
-      'd is not a member of the cluster: first run rosterctl member add d --peer-urls=http://d:1',
+      'd is not a member of the cluster; add it first with rosterctl member add d --peer-urls=http://d:1',
     ],
     [
       '--initial-cluster names another number of members',
       [member('a'), member('b'), added('d')],
-      /^member count is unequal: the cluster has 3 .* names 4$/,
+      /^member count is unequal: the cluster has 3 .* lists 4$/,
     ],
     [
       '--initial-cluster names another member',
@@ -132,8 +132,10 @@ describe('joining a cluster', () => {
 
   it('names the members that did not answer', async () => {
     await expect(start('d', ['a', 'd'], 'existing', silence)).rejects.toThrow(
-      'cannot fetch cluster info from peer urls: none of the members in --initial-cluster has answered (http://a:1: http://a:1 is silent)',
+      'cannot fetch cluster info from peer urls: none of the members in --initial-cluster responded (http://a:1: http://a:1 is silent)',
     );
-    await expect(start('d', ['d'], 'existing', silence)).rejects.toThrow('needs the members of that cluster');
+    await expect(start('d', ['d'], 'existing', silence)).rejects.toThrow(
+      'requires --initial-cluster to list the existing members',
+    );
   });
 });

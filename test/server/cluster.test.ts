@@ -132,7 +132,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     let written = 0;
     while (!stopped || written < 10) await put(others[written % 2]!, `stop/${written++}`, 'x');
     expect(await gone).toBe(0);
-    expect(lead.log).not.toContain('not handed over');
+    expect(lead.log).not.toContain('leadership transfer failed');
     await leader(others);
     await lead.start();
     expect(await get(lead, `stop/${written - 1}`)).toBe('x');
@@ -160,7 +160,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     writeSync(file, Buffer.from([0xff, 0xff, 0xff, 0xff]), 0, 4, 100);
     closeSync(file);
     await victim.start();
-    expect(victim.log).toContain('the log is damaged: its files are set aside');
+    expect(victim.log).toContain('the write-ahead log is damaged and has been moved aside');
     expect(readdirSync(wal)).toContain(`${segment}.damaged-1`);
     await sameEverywhere();
     await other.kill();
@@ -280,7 +280,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect((await call(last!, 'cluster/member/add', { peerURLs: [peer], isLearner: true })).status).toBe(200);
     await last!.kill();
     await last!.start(['--force-new-cluster']);
-    expect(last!.log).toContain('--force-new-cluster is ignored');
+    expect(last!.log).toContain('ignoring --force-new-cluster');
     expect(await membersOf(last!)).toHaveLength(2);
     expect(await get(last!, 'on')).toBe('its own');
     await last!.kill();

@@ -110,8 +110,8 @@ describe('warnings at startup', () => {
       'http://[::]:2380',
     );
     expect(wildcardWarnings(told, true)).toEqual([
-      expect.stringContaining('--advertise-client-urls http://0.0.0.0:2379: other machines cannot connect'),
-      expect.stringContaining('--initial-advertise-peer-urls http://[::]:2380: other machines cannot connect'),
+      expect.stringContaining('--advertise-client-urls http://0.0.0.0:2379: other hosts cannot connect'),
+      expect.stringContaining('--initial-advertise-peer-urls http://[::]:2380: other hosts cannot connect'),
     ]);
     expect(wildcardWarnings(told, false)).toHaveLength(1);
     expect(wildcardWarnings(flags(), true)).toEqual([]);
@@ -122,7 +122,7 @@ describe('warnings at startup', () => {
       peerWarnings(flags('--listen-peer-urls', url, '--initial-advertise-peer-urls', 'http://a:1', ...more));
     const peerTls = ['--peer-cert-file=c', '--peer-key-file=k'];
     expect(told('http://0.0.0.0:2380')).toEqual([
-      expect.stringContaining('anyone who can reach http://0.0.0.0:2380 can act as a member'),
+      expect.stringContaining('anyone who can reach http://0.0.0.0:2380 can impersonate a member'),
     ]);
     expect(told('https://10.0.0.1:2380', ...peerTls)).toHaveLength(1);
     expect(told('https://10.0.0.1:2380', ...peerTls, '--peer-trusted-ca-file=ca')).toEqual([]);
@@ -131,7 +131,7 @@ describe('warnings at startup', () => {
 
   it('name the addresses of a store that anyone can read and change', () => {
     expect(listen('http://0.0.0.0:2379,http://127.0.0.1:2379')).toEqual([
-      expect.stringContaining('anyone who can reach http://0.0.0.0:2379 can read and change all keys'),
+      expect.stringContaining('anyone who can reach http://0.0.0.0:2379 can read and modify all keys'),
     ]);
     expect(listen('https://10.0.0.1:2379', ...tls)).toHaveLength(1);
     expect(listen('https://10.0.0.1:2379', ...tls, '--trusted-ca-file=ca')).toEqual([]);

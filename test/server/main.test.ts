@@ -175,7 +175,7 @@ describe('roster serve', () => {
         '--advertise-client-urls',
         client,
       ]);
-      expect(taken.stderr).toContain(`cannot listen for members on ${peer}`);
+      expect(taken.stderr).toContain(`cannot listen for peers on ${peer}`);
       expect(taken.code).toBe(1);
     } finally {
       await store.stop();

@@ -98,7 +98,7 @@ describe('mistakes with data directories', () => {
     const place = ['--initial-cluster', initial, '--initial-advertise-peer-urls', member.peerUrl];
     await run(process.execPath, [rosterMain, ...restore, ...place]);
     const sentence = await lastWords(member);
-    expect(sentence).toContain('one member cannot be restored from a snapshot alone');
+    expect(sentence).toContain('you cannot restore an individual member from a snapshot');
     await followAdvice(sentence, member, first);
     expect(await countKeys(member)).toBe(10);
   });
@@ -108,7 +108,7 @@ describe('mistakes with data directories', () => {
     const [first, second] = cluster.members as [RunningMember, RunningMember];
     await put(first, 0, 5);
     await second.terminate();
-    expect(await lastWords(second, '--force-new-cluster')).toMatch(/is healthy, so the cluster still has its majority/);
+    expect(await lastWords(second, '--force-new-cluster')).toMatch(/is healthy, so the cluster still has quorum/);
     const own = `${second.dataDir}.own`;
     await cp(second.dataDir, own, { recursive: true });
     const third = cluster.members[2]!;
@@ -137,7 +137,9 @@ describe('mistakes with data directories', () => {
     // Neither of these members has the twenty writes.
     await Promise.all([forgetful.start(), absent.start()]);
     expect(await countKeys(absent)).toBe(5);
-    expect(await lastWords(keeper)).toMatch(/holds entry \d+ as committed, but .* does not: .* Keep .* until you know/);
+    expect(await lastWords(keeper)).toMatch(
+      /holds entry \d+ as committed, but .* does not: .* Keep .* until you have confirmed/,
+    );
     await Promise.all([forgetful.kill(), absent.kill()]);
     await keeper.start(['--force-new-cluster']);
     expect(await countKeys(keeper)).toBe(25);

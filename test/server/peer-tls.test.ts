@@ -45,11 +45,11 @@ it('three members form a cluster over TLS, and refuse one whose certificate has 
     await third!.kill();
     third!.launch(await tlsFlags('guest'));
     await expect.poll(() => first!.log, { timeout: 20_000 }).toContain('rejected connection on peer endpoint');
-    await expect.poll(() => third!.log, { timeout: 20_000 }).toContain('cannot reach a member');
+    await expect.poll(() => third!.log, { timeout: 20_000 }).toContain('cannot reach peer');
     // The others do not connect to it either, because the names of a server certificate are checked, too.
     await expect.poll(() => first!.log, { timeout: 20_000 }).toContain('its certificate has none of the allowed names');
     expect((await fetch(`http://${second!.endpoint}/v3/kv/put`, put)).status).toBe(200);
-    expect(third!.log).not.toContain('a leader is known');
+    expect(third!.log).not.toContain('following leader');
   } finally {
     await cluster.stop();
   }
@@ -103,7 +103,7 @@ it.skipIf(!hasOpenssl)('members replace certificates and authorities under load 
     // New connections in both directions must work with the new authority alone.
     await three!.terminate();
     await three!.start();
-    await expect.poll(() => three!.log, { timeout: 30_000 }).toContain('connected to a member');
+    await expect.poll(() => three!.log, { timeout: 30_000 }).toContain('connected to peer');
   } finally {
     done = true;
     await Promise.all(load);

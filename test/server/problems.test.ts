@@ -40,7 +40,7 @@ describe('a member reports', () => {
       {
         name: 'member_moved',
         severity: 'wrong',
-        text: expect.stringMatching(/^member b is reached at http:\/\/new:2380, but .* knows it at http:\/\/old:2380/),
+        text: expect.stringMatching(/^member b is reachable at http:\/\/new:2380 but registered at http:\/\/old:2380/),
         remedy: 'Run rosterctl member update b --peer-urls=http://new:2380.',
       },
     ]);
@@ -52,8 +52,8 @@ describe('a member reports', () => {
     toMs: toDays * DAY_MS,
   });
   it.each([
-    ['a certificate that has ended', life(-90, -1), 'certificate_ended', /ended on 1969-12-31 00:00 UTC$/],
-    ['one that ends soon', life(-77, 13), 'certificate_ends', /ends on 1970-01-14 00:00 UTC$/],
+    ['a certificate that has ended', life(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
+    ['one that ends soon', life(-77, 13), 'certificate_ends', /expires on 1970-01-14 00:00 UTC$/],
     ['one that is not valid yet', life(1, 90), 'certificate_not_valid_yet', /not valid before 1970-01-02/],
     ['nothing of one that is renewed in time', life(-60, 30), undefined, undefined],
     ['nothing of a short one in the middle of its life', life(-0.5, 0.5), undefined, undefined],

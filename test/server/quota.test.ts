@@ -59,7 +59,8 @@ describe('Quota', () => {
     expect(alarms()).toEqual([]);
     expect(r.code(`${KV}/Put`, { key: 'x' })).toBe('ok');
     const text = lines.join('');
-    for (const said of ['NOSPACE: the quota is used up', 'alarm is cleared']) expect(text).toContain(said);
+    for (const said of ['NOSPACE: the storage quota is exhausted', 'cleared the NOSPACE alarm'])
+      expect(text).toContain(said);
   });
 
   it('keeps the alarm until usage is well below the limit', () => {

@@ -67,7 +67,7 @@ describe('whenReady()', () => {
   it.each([
     ['there is a leader to catch up with', { leader: 2n }, 'catching up'],
     ['its own log is not applied yet', { appliedIndex: 4 }, 'catching up'],
-    ['it has no state of the cluster yet', { voters: [] }, 'waiting for the leader to send the state'],
+    ['it has no state of the cluster yet', { voters: [] }, 'waiting for the leader to send the cluster state'],
   ])('keeps waiting while %s', async (_what, state, message) => {
     const { options, log } = rig(state);
     const stop = new AbortController();

@@ -44,7 +44,7 @@ describe('a restarted member', () => {
     const second = await start('--initial-advertise-peer-urls', peer, '--initial-cluster-token', 'another');
     expect(await member(second)).toEqual(before);
     await second.stop();
-    expect(lines.join('')).toContain('created with other --initial-* flags');
+    expect(lines.join('')).toContain('created with different --initial-* flags');
   });
 
   it('neither loses nor adds data over many restarts', async () => {
@@ -86,7 +86,7 @@ describe('a restarted member', () => {
       happened.push('second serves');
       return second;
     });
-    await expect.poll(() => lines.join('')).toContain('waiting until it ends');
+    await expect.poll(() => lines.join('')).toContain('waiting for it to exit');
     happened.push('first stops');
     await server.stop();
     await server.stop();

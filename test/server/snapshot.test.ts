@@ -116,7 +116,7 @@ describe('installing a snapshot', () => {
     const second = await open();
     same(second, from);
     const { appliedIndex: index } = from.machine;
-    expect(lines.join('')).toContain('the log goes on after the snapshot installed last');
+    expect(lines.join('')).toContain('resuming the log from the last installed snapshot');
     const recovered = { hardState: { term: 1, vote: 9n, commit: index }, prevIndex: index, prevTerm: 1, entries: [] };
     expect(second.recovered).toEqual(recovered);
     expect(second.machine.snapshotMark).toBeUndefined();
@@ -128,7 +128,7 @@ describe('installing a snapshot', () => {
     lines = [];
     const third = await open();
     expect(third.recovered.entries.map((item) => item.index)).toEqual([index + 1]);
-    expect(lines.join('')).not.toContain('the log goes on after');
+    expect(lines.join('')).not.toContain('resuming the log from');
     await called((done) => third.machine.commit(done));
     await called((done) => third.wal.close(done));
     await third.close();

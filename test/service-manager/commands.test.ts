@@ -82,7 +82,7 @@ describe.skipIf(python === undefined)('notifications to the service manager', ()
     const actor = await start(socket, 'serve', commands.serve!);
     try {
       await expect.poll(() => socket.lines, SOON).toContain('READY=1');
-      expect(socket.lines).toContain('STATUS=the only member');
+      expect(socket.lines).toContain('STATUS=single-member cluster');
       expect(socket.lines, 'there is no watchdog').not.toContain('WATCHDOG=1');
     } finally {
       await actor.end('SIGKILL');

@@ -121,9 +121,9 @@ describe('the choice of an endpoint', () => {
     const start = (listen: string, ...others: string[]) => gateway('--listen-addr', listen, '--endpoints', ...others);
     await expect(start(`127.0.0.1:${port}`, `localhost:${port}`)).rejects.toThrow(UsageError);
     await expect(start(`127.0.0.1:${port}`, `http://127.0.0.1:${port}`)).rejects.toThrow(
-      'is the address of the gateway itself',
+      "is the gateway's own address",
     );
-    await expect(start(`:${port}`, `127.0.0.1:${port}`)).rejects.toThrow('is the address of the gateway itself');
+    await expect(start(`:${port}`, `127.0.0.1:${port}`)).rejects.toThrow("is the gateway's own address");
   });
 });
 

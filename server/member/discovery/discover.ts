@@ -33,7 +33,7 @@ async function bySrv<Flags extends BootstrapFlags & DiscoveryFlags>(flags: Flags
     { domain, serviceName: flags['discovery-srv-name'] },
     { name: flags.name, advertised: flags['initial-advertise-peer-urls'] },
   );
-  log.info({ domain, 'initial-cluster': initialCluster }, 'got the members from SRV records');
+  log.info({ domain, 'initial-cluster': initialCluster }, 'discovered members from SRV records');
   // The URLs of the records take precedence, because they are the same for all founders.
   return { ...flags, 'initial-cluster': initialCluster, 'initial-advertise-peer-urls': ownUrls };
 }
@@ -45,7 +45,8 @@ async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
 ): Promise<Flags> {
   const { name, 'discovery-token': token, 'discovery-endpoints': endpoints } = flags;
   if (flags['initial-cluster-state'] === 'existing') {
-    const text = 'a discovery service founds new clusters: to join an existing one, use --initial-cluster';
+    const text =
+      'the discovery service can only bootstrap new clusters; to join an existing cluster, use --initial-cluster';
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
   }
   // Loaded on demand: few starts need a gRPC client.
@@ -66,7 +67,7 @@ async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
       requestTimeoutMs: flags['discovery-request-timeout'],
     });
     const initialCluster = await registry.join(founder, signal);
-    log.info({ 'initial-cluster': initialCluster }, 'got the members from the discovery service');
+    log.info({ 'initial-cluster': initialCluster }, 'discovered members through the discovery service');
     // As in etcd, the discovery token also becomes the cluster token.
     return { ...flags, 'initial-cluster': initialCluster, 'initial-cluster-token': token };
   } finally {

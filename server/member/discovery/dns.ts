@@ -46,7 +46,7 @@ export class Dns {
       throw otherError(GrpcStatus.UNAVAILABLE, `cannot look up the SRV records of ${name}: ${error.message}`);
     });
     if (found.length > SRV_RECORDS_MAX) {
-      const text = `${name} has ${found.length} SRV records: at most ${SRV_RECORDS_MAX} can be members of a cluster`;
+      const text = `${name} has ${found.length} SRV records, but discovery is limited to ${SRV_RECORDS_MAX} members`;
       throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
     }
     const records = found.map(({ name: host, port, priority, weight }) => {

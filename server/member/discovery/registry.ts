@@ -69,7 +69,10 @@ export class Registry {
       if (founders.length >= size) return clusterOf(founders.slice(0, size));
       if (founders.length !== told) {
         told = founders.length;
-        this.#options.log.info({ registered: told, size }, 'waiting for the other founders at the discovery service');
+        this.#options.log.info(
+          { registered: told, size },
+          'waiting for the other members to register with the discovery service',
+        );
       }
       await sleep(this.#options.lookMs ?? REGISTRY_LOOK_MS, signal);
     }
@@ -85,7 +88,7 @@ export class Registry {
       .map((kv) => ({ key: byteStringToUtf8(kv.key), urls: Buffer.from(kv.value).toString().trim() }));
     const place = founders.findIndex((one) => one.key === key);
     if (place >= size || (place === -1 && founders.length >= size)) {
-      throw refusal(`discovery: cluster is full: ${size} members have registered with the token before this one`);
+      throw refusal(`discovery: cluster is full: ${size} members have already registered with this token`);
     }
     return { size, founders };
   }
@@ -124,13 +127,13 @@ export class Registry {
     const backoff = new Backoff();
     for (;;) {
       if (signal.aborted)
-        throw otherError(GrpcStatus.CANCELLED, 'discovery: stopped before all founders had registered');
+        throw otherError(GrpcStatus.CANCELLED, 'discovery: stopped before all members had registered');
       try {
         return await run();
       } catch (error) {
         if (signal.aborted || !(error instanceof RosterError)) continue;
         if (!isPassing(error)) throw error;
-        this.#options.log.warn({ error }, 'the discovery service does not answer; retrying');
+        this.#options.log.warn({ error }, 'the discovery service is unavailable; retrying');
         await sleep(backoff.next(), signal);
       }
     }
@@ -144,12 +147,12 @@ function isPassing({ status, code }: RosterError): boolean {
 function sizeOf(kv: m.KeyValue | undefined, token: string): number {
   const key = `/_etcd/registry/${token}/_config/size`;
   if (kv === undefined) {
-    throw refusal(`discovery: size key not found: put the number of founders into ${key} at the discovery service`);
+    throw refusal(`discovery: size key not found: set ${key} to the initial cluster size in the discovery service`);
   }
   const text = Buffer.from(kv.value).toString();
   const size = /^\+?\d{1,9}$/.test(text) ? Number(text) : 0;
   if (size <= 0)
-    throw refusal(`discovery: size key is bad: ${key} is ${JSON.stringify(text)}, not a number of founders`);
+    throw refusal(`discovery: size key is bad: ${key} is ${JSON.stringify(text)}, which is not a valid cluster size`);
   return size;
 }
 
@@ -161,10 +164,10 @@ function clusterOf(founders: readonly { readonly urls: string }[]): string {
     try {
       here = [...parseInitialCluster(urls).keys()];
     } catch (error) {
-      throw refusal(`discovery: invalid peer URL: a founder has registered ${urls}: ${(error as Error).message}`);
+      throw refusal(`discovery: invalid peer URL: a member registered ${urls}: ${(error as Error).message}`);
     }
     for (const name of here) {
-      if (names.has(name)) throw refusal(`discovery: two founders have the name ${name}: give each its own --name`);
+      if (names.has(name)) throw refusal(`discovery: two members are named ${name}; give each member a unique --name`);
       names.add(name);
     }
   }

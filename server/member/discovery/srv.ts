@@ -51,7 +51,7 @@ export async function membersBySrv(
     const place = places.find((one) => own.has(one));
     const advertised = place === undefined ? undefined : own.get(place)!;
     if (advertised !== undefined && !advertised.startsWith(`${record.scheme}:`)) {
-      reasons.push(`${record.url} has another scheme than --initial-advertise-peer-urls ${advertised}`);
+      reasons.push(`${record.url} uses a different scheme than --initial-advertise-peer-urls ${advertised}`);
     } else if (advertised !== undefined) {
       parts.push(`${self.name}=${record.url}`);
       ownUrls.push(record.url);
@@ -61,7 +61,7 @@ export async function membersBySrv(
     const records = found.map(({ url }) => url).join(', ');
     const why = [
       ...reasons,
-      `the records name ${records}, --initial-advertise-peer-urls ${self.advertised.join(', ')}`,
+      `the records list ${records}, but --initial-advertise-peer-urls is ${self.advertised.join(', ')}`,
     ];
     throw refusal(`cannot find local etcd member "${self.name}" in SRV records of ${at.domain}: ${why.join('; ')}`);
   }
@@ -90,7 +90,7 @@ async function recordsOf(dns: Pick<Dns, 'srv'>, service: string, at: SrvDomain):
     }
   }
   if (found.length > 0) return found;
-  throw errors[0] ?? refusal(`there are no SRV records ${names.https} or ${names.http}`);
+  throw errors[0] ?? refusal(`no SRV records found for ${names.https} or ${names.http}`);
 }
 
 /** Returns `host:port` for the host name and for each of its addresses. */

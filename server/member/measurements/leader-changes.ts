@@ -29,7 +29,8 @@ export class LeaderChanges {
 
 /** Describes the role of member `self` for people. `leader` is 0n if none is known. */
 export function roleText(self: bigint, leader: bigint, members: readonly Member[]): string {
-  if (leader === 0n) return 'no leader: writes have to wait until a majority of the members is up';
-  if (leader !== self) return `follows ${members.find(({ ID }) => ID === leader)?.name || leader.toString(16)}`;
-  return members.length === 1 ? 'the only member' : `leads a cluster of ${members.length} members`;
+  if (leader === 0n) return 'no leader: writes are blocked until the cluster has quorum';
+  if (leader !== self)
+    return `follower (leader: ${members.find(({ ID }) => ID === leader)?.name || leader.toString(16)})`;
+  return members.length === 1 ? 'single-member cluster' : `leader of a ${members.length}-member cluster`;
 }

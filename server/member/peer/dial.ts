@@ -74,7 +74,7 @@ export function dial(
     settle({ text, verdict });
     socket?.terminate();
   };
-  const timer = setTimeout(() => fail(`no answer within ${limits.dialTimeoutMs} ms`), limits.dialTimeoutMs);
+  const timer = setTimeout(() => fail(`no response within ${limits.dialTimeoutMs} ms`), limits.dialTimeoutMs);
   const giveUp = (): void => {
     settled = true;
     clearTimeout(timer);
@@ -109,18 +109,18 @@ export function dial(
   return giveUp;
 }
 
-const RENEW = "renew the file of that member's --peer-cert-file, which it loads without a restart";
+const RENEW = "renew that member's --peer-cert-file; it is reloaded without a restart";
 
 /** Adds the remedy to OpenSSL's reasons why the certificate of the dialed member is refused. */
 const REMEDIES: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: RENEW,
-  CERT_NOT_YET_VALID: 'compare the clocks of both machines',
+  CERT_NOT_YET_VALID: 'check the clocks on both hosts',
   CERT_REVOKED: RENEW,
-  DEPTH_ZERO_SELF_SIGNED_CERT: 'its authority must be in --peer-trusted-ca-file',
-  SELF_SIGNED_CERT_IN_CHAIN: 'its authority must be in --peer-trusted-ca-file',
-  UNABLE_TO_GET_ISSUER_CERT: 'its authority must be in --peer-trusted-ca-file',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'its authority must be in --peer-trusted-ca-file',
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'its authority must be in --peer-trusted-ca-file',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'add the issuing CA to --peer-trusted-ca-file',
+  SELF_SIGNED_CERT_IN_CHAIN: 'add the issuing CA to --peer-trusted-ca-file',
+  UNABLE_TO_GET_ISSUER_CERT: 'add the issuing CA to --peer-trusted-ca-file',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'add the issuing CA to --peer-trusted-ca-file',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'add the issuing CA to --peer-trusted-ca-file',
 };
 
 function reasonOf({ message, code = '' }: NodeJS.ErrnoException): string {

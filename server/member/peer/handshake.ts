@@ -34,7 +34,7 @@ const FOREIGN_HEADER = 'x-roster-foreign-member';
 
 const MISMATCH = 'cluster id mismatch';
 const MISMATCH_REMEDY =
-  "If one of the two is new, stop that one, delete its data directory, and start it with the cluster's --initial-cluster (and --initial-cluster-state existing if it was added)";
+  "If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)";
 
 /** Formats an id as etcd does in its log. */
 export function hexId(id: bigint): string {
@@ -117,19 +117,22 @@ export function checkHandshake(
   if (headers[PROTOCOL_HEADER] !== PEER_PROTOCOL) {
     return {
       status: 400,
-      text: `this member requires version ${PEER_PROTOCOL} of the peer protocol; run compatible releases on all members`,
+      text: `this member requires version ${PEER_PROTOCOL} of the peer protocol; run compatible Roster versions on all members`,
     };
   }
   const cluster = idOf(headers[CLUSTER_ID_HEADER]);
   const from = idOf(headers[FROM_HEADER]);
   const to = idOf(headers[TO_HEADER]);
   if (cluster === undefined || from === undefined || to === undefined) {
-    return { status: 400, text: `${CLUSTER_ID_HEADER}, ${FROM_HEADER} and ${TO_HEADER} must each hold one id in hex` };
+    return {
+      status: 400,
+      text: `${CLUSTER_ID_HEADER}, ${FROM_HEADER} and ${TO_HEADER} must each contain one hexadecimal ID`,
+    };
   }
   if (cluster !== identity.clusterId) {
     return {
       status: 412,
-      text: `${MISMATCH}: this member belongs to cluster ${hexId(identity.clusterId)}, member ${hexId(from)} to cluster ${hexId(cluster)}`,
+      text: `${MISMATCH}: this member belongs to cluster ${hexId(identity.clusterId)}, but member ${hexId(from)} belongs to cluster ${hexId(cluster)}`,
     };
   }
   if (isRemoved(from)) {
@@ -142,7 +145,7 @@ export function checkHandshake(
   if (to !== identity.memberId) {
     return { status: 421, text: `this is member ${hexId(identity.memberId)}, not member ${hexId(to)}` };
   }
-  if (from === identity.memberId) return { status: 400, text: `this is member ${hexId(from)} itself` };
+  if (from === identity.memberId) return { status: 400, text: `member ${hexId(from)} cannot connect to itself` };
   const theirs = headers[ORIGIN_HEADER];
   if (origin !== undefined && theirs !== undefined && theirs !== `o${origin}`) {
     return {
@@ -160,7 +163,7 @@ export function removedText(id: bigint): string {
 }
 
 function foreignText(id: bigint): string {
-  return `the data directory of member ${hexId(id)} does not belong to this cluster: one of them was restored from a snapshot, the other was not`;
+  return `the data directory of member ${hexId(id)} does not belong to this cluster: either the member or the cluster was restored from a snapshot without the other`;
 }
 
 /** The reason why a member must stop, as reported by another one. */

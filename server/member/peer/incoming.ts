@@ -74,7 +74,10 @@ export class IncomingConnection {
     this.#intervalsSilent = bytesRead === this.#bytesRead ? this.#intervalsSilent + 1 : 0;
     this.#bytesRead = bytesRead;
     if (this.#intervalsSilent < this.#options.limits.silentIntervalsMax) return;
-    this.#options.log.warn({ member: hexId(this.from), lane: this.lane }, 'a member is silent: cutting its connection');
+    this.#options.log.warn(
+      { member: hexId(this.from), lane: this.lane },
+      'peer is unresponsive; closing its incoming connection',
+    );
     this.#socket.terminate();
   }
 
@@ -88,7 +91,7 @@ export class IncomingConnection {
   #frame(data: Buffer, isBinary: boolean): void {
     if (this.#ending !== undefined) return;
     if (!isBinary) {
-      this.#refuse(CloseCode.UNSUPPORTED, 'text frame');
+      this.#refuse(CloseCode.UNSUPPORTED, 'unexpected text frame');
       return;
     }
     let messages: PeerMessage[];
@@ -105,7 +108,7 @@ export class IncomingConnection {
     const valid = wrong < 0 ? messages : messages.slice(0, wrong);
     counters.receivedMessages += valid.length;
     onMessages(valid);
-    if (wrong >= 0) this.#refuse(CloseCode.POLICY, 'message with a wrong sender or recipient');
+    if (wrong >= 0) this.#refuse(CloseCode.POLICY, 'message has the wrong sender or recipient');
   }
 
   #hasValidAddresses({ from, to, raft }: PeerMessage): boolean {
@@ -119,7 +122,7 @@ export class IncomingConnection {
     counters.receiveFailures++;
     log.warn(
       { member: hexId(this.from), lane: this.lane, reason },
-      'invalid data from a member: closing its connection',
+      'received invalid data from peer; closing the connection',
     );
     this.end(code, reason.slice(0, 100));
   }

@@ -34,7 +34,7 @@ export async function fetchMembers(urls: readonly string[], options: AskOptions)
   const { membersSchema } = await loadSchemas();
   return firstAnswer(urls, '/members', options, ({ body, clusterId }) => {
     const id = idOf(clusterId);
-    if (id === undefined) throw new Error(`response without the header ${CLUSTER_ID_HEADER}`);
+    if (id === undefined) throw new Error(`response is missing the ${CLUSTER_ID_HEADER} header`);
     // JSON.parse would round the ids. The pattern cannot match inside a string, where quotes are escaped.
     const members = membersSchema.parse(JSON.parse(body.replace(/"id"\s*:\s*(\d+)/g, '"id":"$1"')));
     return {
@@ -109,10 +109,10 @@ async function firstAnswer<T>(
       options.signal?.throwIfAborted();
       const { name, message } = error as Error;
       const isOther = name === 'ZodError' || name === 'SyntaxError';
-      reasons.push(`${url}: ${isOther ? 'not a valid response of a member' : message}`);
+      reasons.push(`${url}: ${isOther ? 'not a valid peer response' : message}`);
     }
   }
-  throw otherError(GrpcStatus.UNAVAILABLE, `no member answers: ${reasons.join('; ') || 'no peer URLs given'}`);
+  throw otherError(GrpcStatus.UNAVAILABLE, `no member responded: ${reasons.join('; ') || 'no peer URLs given'}`);
 }
 
 function ask({ url, socketPath }: ReturnType<typeof requestTo>, options: AskOptions): Promise<Answer> {
@@ -121,7 +121,7 @@ function ask({ url, socketPath }: ReturnType<typeof requestTo>, options: AskOpti
   const timeout = AbortSignal.timeout(timeoutMs);
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => {
-      reject(timeout.aborted ? new Error(`no answer within ${timeoutMs} ms`) : error);
+      reject(timeout.aborted ? new Error(`no response within ${timeoutMs} ms`) : error);
     };
     const request = (secure ? requestHttps : requestHttp)(url, {
       // A new connection for each request; none is kept.
@@ -138,7 +138,7 @@ function ask({ url, socketPath }: ReturnType<typeof requestTo>, options: AskOpti
       response.on('data', (chunk: Buffer) => {
         bytes += chunk.length;
         if (bytes > PEER_DEFAULTS.answerBytesMax) {
-          fail(new Error(`response larger than ${PEER_DEFAULTS.answerBytesMax} bytes`));
+          fail(new Error(`response exceeds ${PEER_DEFAULTS.answerBytesMax} bytes`));
           request.destroy();
         } else chunks.push(chunk);
       });

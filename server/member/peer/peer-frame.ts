@@ -34,7 +34,7 @@ export function decodeFrame(frame: Uint8Array, messagesMax: number): PeerMessage
       continue;
     }
     if (messages.length === messagesMax) {
-      throw otherError(GrpcStatus.INTERNAL, `frame with more than ${messagesMax} messages`);
+      throw otherError(GrpcStatus.INTERNAL, `frame contains more than ${messagesMax} messages`);
     }
     const end = reader.block();
     messages.push(decode(PeerMessage, frame, reader.at, end));

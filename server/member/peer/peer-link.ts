@@ -134,7 +134,10 @@ export class PeerLink {
     const { lane, limits } = this.#options;
     const { pingsUnansweredMax, bulkPingsUnansweredMax } = limits;
     if (this.#intervalsUnanswered >= (lane === 'bulk' ? bulkPingsUnansweredMax : pingsUnansweredMax)) {
-      this.#options.log.warn({ ...this.#fields, url: this.#url }, 'a member does not answer: cutting the connection');
+      this.#options.log.warn(
+        { ...this.#fields, url: this.#url },
+        'peer is not responding to pings; closing the connection',
+      );
       socket.terminate();
       return;
     }
@@ -189,7 +192,7 @@ export class PeerLink {
     // Repeated reasons, and those of the second lane, are logged at level debug.
     const level = failure.text === this.#reportedFailure || lane === 'bulk' ? 'debug' : 'warn';
     this.#reportedFailure = failure.text;
-    log[level]({ ...this.#fields, url: this.#url, reason: failure.text }, 'cannot reach a member');
+    log[level]({ ...this.#fields, url: this.#url, reason: failure.text }, 'cannot reach peer');
     const waited = this.#queue.clear();
     if (waited > 0) this.#lose(waited);
     this.#redialLater(false);
@@ -216,7 +219,7 @@ export class PeerLink {
     socket.once('close', (code, reason) => this.#closed(code, reason.toString()));
     this.#options.log[this.#options.lane === 'bulk' ? 'debug' : 'info'](
       { ...this.#fields, url: this.#url },
-      'connected to a member',
+      'connected to peer',
     );
     this.#write();
   }
@@ -226,7 +229,7 @@ export class PeerLink {
     if (this.#closing !== undefined) return;
     this.disconnects++;
     const { lane, limits, log } = this.#options;
-    log[lane === 'bulk' ? 'debug' : 'warn']({ ...this.#fields, code, reason }, 'lost the connection to a member');
+    log[lane === 'bulk' ? 'debug' : 'warn']({ ...this.#fields, code, reason }, 'lost connection to peer');
     this.#lose(this.#queue.clearBacklog());
     this.#redialLater(performance.now() - this.#openedMs >= limits.stableMs);
   }

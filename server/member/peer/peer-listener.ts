@@ -90,7 +90,7 @@ export class PeerListener {
         onRefused: (refusal) => refusals.add(refusal),
       });
     } catch (error) {
-      const text = `cannot listen for members on ${url}: ${(error as Error).message}`;
+      const text = `cannot listen for peers on ${url}: ${(error as Error).message}`;
       throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });
     }
     // The HTTP server never listens itself, but Node starts to keep track of its connections at this event.

@@ -96,7 +96,7 @@ export class Peers implements Transport {
     } catch (error) {
       const optional = machine.membership.members.length === 1 && urls.join() === DEFAULT_PEER_URL;
       if (!optional || !(error instanceof RosterError)) throw error;
-      log.warn(`${error.message}: to add a member later, restart this one with another --listen-peer-urls`);
+      log.warn(`${error.message}; to add members later, restart this member with a different --listen-peer-urls`);
     }
   }
 

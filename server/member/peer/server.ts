@@ -73,9 +73,7 @@ export class PeerServer {
   /** Rejects with a RosterError that names the URL that cannot be used; the server must still be closed then. */
   async listen(urls: readonly string[]): Promise<void> {
     const { identity, tls, log } = this.#options;
-    const app = createPeerApp(identity, this.#options, (error) =>
-      log.error({ error }, 'an HTTP request on a peer URL failed'),
-    );
+    const app = createPeerApp(identity, this.#options, (error) => log.error({ error }, 'peer HTTP request failed'));
     const handle = getRequestListener(app.fetch, { overrideGlobalObjects: false });
     this.#ticker ??= setInterval(() => {
       for (const connection of this.#connections.values()) {
@@ -98,7 +96,7 @@ export class PeerServer {
       return { url, server: listener.server, serves: 'peers' };
     });
     this.#urls = await this.#listening.open(bindings, (url, error) =>
-      otherError(GrpcStatus.UNAVAILABLE, `cannot listen for members on ${url}: ${error.message}`, { cause: error }),
+      otherError(GrpcStatus.UNAVAILABLE, `cannot listen for peers on ${url}: ${error.message}`, { cause: error }),
     );
   }
 
@@ -154,7 +152,7 @@ export class PeerServer {
       const { status, text } = verdict;
       this.#options.log.debug(
         { remote: request.socket.remoteAddress, status, reason: text },
-        'rejected a connection on a peer URL',
+        'rejected peer connection',
       );
       return;
     }
@@ -192,11 +190,11 @@ export class PeerServer {
     const fields = { member: hexId(connection.from), lane: connection.lane };
     const older = this.#connections.get(key);
     if (older !== undefined) {
-      log.info(fields, 'a member has reconnected: closing its older connection');
-      older.end(CloseCode.REPLACED, 'a newer connection has replaced this one');
+      log.info(fields, 'peer reconnected; closing its previous connection');
+      older.end(CloseCode.REPLACED, 'replaced by a newer connection');
     }
     this.#connections.set(key, connection);
-    log.debug(fields, 'a member has connected');
+    log.debug(fields, 'peer connected');
     this.#options.onAddress?.(connection.from, connection.peerUrls);
     connection.onClose(() => {
       if (this.#connections.get(key) === connection) this.#connections.delete(key);

@@ -184,7 +184,7 @@ export class PeerTransport implements Transport {
       this.#contradictedMs = Number.POSITIVE_INFINITY;
       log.error(
         { member: hexId(by) },
-        'a member says that this one does not belong to its cluster, but the cluster works: was that member started with --force-new-cluster? Stop it, remove it and add it again',
+        'a peer reports that this member is not part of its cluster, but this cluster is healthy. The peer may have been started with --force-new-cluster; stop it, remove it, and add it again',
       );
       return;
     }

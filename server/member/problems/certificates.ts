@@ -9,7 +9,7 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 const SOON_MS = 14 * DAY_MS;
 const SOON_PART = 1 / 5;
 
-const RELOADED = 'The member loads changed files without a restart.';
+const RELOADED = 'The member reloads TLS files without a restart.';
 
 /** One certificate in use, or the authority that ends last. */
 export interface CertificateLife {
@@ -60,29 +60,29 @@ export function certificateProblems(sides: readonly TlsSide[], nowMs: number): P
 
 /** Undefined: the certificate is valid for long enough. */
 export function lifeProblem({ flag, fromMs, toMs }: CertificateLife, nowMs: number): Problem | undefined {
-  const what = `the certificate of --${flag}`;
-  const renew = `Renew it. ${RELOADED}`;
+  const what = `the certificate in --${flag}`;
+  const renew = `Renew the certificate. ${RELOADED}`;
   if (nowMs > toMs) {
-    return { name: 'certificate_ended', severity: 'wrong', text: `${what} ended on ${dateOf(toMs)}`, remedy: renew };
+    return { name: 'certificate_ended', severity: 'wrong', text: `${what} expired on ${dateOf(toMs)}`, remedy: renew };
   }
   if (nowMs < fromMs) {
     const text = `${what} is not valid before ${dateOf(fromMs)}`;
-    return { name: 'certificate_not_valid_yet', severity: 'wrong', text, remedy: "Check this machine's clock." };
+    return { name: 'certificate_not_valid_yet', severity: 'wrong', text, remedy: 'Check the clock on this host.' };
   }
   if (toMs - nowMs > Math.min(SOON_MS, (toMs - fromMs) * SOON_PART)) return undefined;
-  return { name: 'certificate_ends', severity: 'warning', text: `${what} ends on ${dateOf(toMs)}`, remedy: renew };
+  return { name: 'certificate_ends', severity: 'warning', text: `${what} expires on ${dateOf(toMs)}`, remedy: renew };
 }
 
 function fileProblems({ side, tls }: TlsSide, nowMs: number): Problem[] {
   const found: Problem[] = [];
   if (tls?.unusable !== undefined) {
-    const text = `the changed TLS files for ${side}s cannot be used, and the previous ones stay in effect: ${tls.unusable}`;
-    found.push({ name: 'tls_files_unusable', severity: 'wrong', text, remedy: `Correct the files. ${RELOADED}` });
+    const text = `cannot load the updated ${side} TLS files, so the previous files remain in use: ${tls.unusable}`;
+    found.push({ name: 'tls_files_unusable', severity: 'wrong', text, remedy: `Fix the files. ${RELOADED}` });
   }
   const updateMs = tls?.credentials.revoked?.nextUpdateMs;
   if (updateMs !== undefined && updateMs < nowMs) {
-    const text = `the list of --${side}-crl-file is out of date since ${dateOf(updateMs)}`;
-    const remedy = `Get a new one from the authority: later revocations are unknown. ${RELOADED}`;
+    const text = `the revocation list in --${side}-crl-file has been out of date since ${dateOf(updateMs)}`;
+    const remedy = `Get a current list from the CA so that recent revocations take effect. ${RELOADED}`;
     found.push({ name: 'revocation_list_outdated', severity: 'warning', text, remedy });
   }
   return found;

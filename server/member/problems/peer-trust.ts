@@ -7,8 +7,9 @@ export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
   const [client, peer] = ['client', 'peer'].map((name) => sides.find(({ side }) => side === name)?.tls);
   if (client === undefined || peer === undefined) return [];
   if ((client.credentials.ca ?? []).length > 0 && (peer.credentials.ca ?? []).length === 0) {
-    const text = 'clients need a certificate, but the peer port accepts anybody, who can then read and change all keys';
-    const remedy = 'Set --peer-trusted-ca-file to a CA that signs only members (docs/tls.md).';
+    const text =
+      'clients must present a certificate, but peers do not, so anyone who can reach the peer port can read and modify all keys';
+    const remedy = 'Set --peer-trusted-ca-file to a CA that signs only peer certificates (docs/tls.md).';
     return [{ name: 'peer_port_accepts_clients', severity: 'warning', text, remedy }];
   }
   if (peer.policy.allowedCn.length > 0 || peer.policy.allowedHostname.length > 0) return [];
@@ -20,7 +21,7 @@ export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
     {
       name: 'peer_port_accepts_clients',
       severity: 'warning',
-      text: '--peer-trusted-ca-file trusts a CA of --trusted-ca-file, so any client certificate can act as a member, and read and change all keys',
+      text: '--peer-trusted-ca-file and --trusted-ca-file share a CA, so anyone with a client certificate can impersonate a member and read or modify all keys',
       remedy:
         "Restart each member with --peer-cert-allowed-cn set to the members' common names, or use a separate CA for peers (docs/tls.md).",
     },

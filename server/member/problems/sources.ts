@@ -26,16 +26,17 @@ export function problemsOf(sources: ProblemSources, nowMs: number = Date.now()):
     found.push({
       name: 'disk_full',
       severity: 'wrong',
-      text: 'its disk is full: it refuses writes, and serves reads',
-      remedy: 'Free some space on the disks of its --data-dir and --wal-dir.',
+      text: 'the disk is full: the member is rejecting writes but still serving reads',
+      remedy: "Free up disk space for the member's --data-dir and --wal-dir.",
     });
   }
   if (sources.isAuditFailing()) {
     found.push({
       name: 'audit_log_not_written',
       severity: 'wrong',
-      text: 'the file of --audit-log cannot be written',
-      remedy: 'Its log has the reason. Lines wait in memory, and are lost when there are too many.',
+      text: 'cannot write to the --audit-log file',
+      remedy:
+        "Check the member's log for the cause. Audit entries are buffered in memory and dropped when the buffer is full.",
     });
   }
   for (const text of sources.settings()) found.push({ name: 'settings', severity: 'warning', text, remedy: '' });
@@ -55,7 +56,7 @@ function movedMembers({ members, urlOf }: ProblemSources): Problem[] {
   return members().flatMap(({ ID, name, peerURLs }) => {
     const url = urlOf(ID);
     if (url === undefined || peerURLs.includes(url)) return [];
-    const text = `member ${name} is reached at ${url}, but the cluster knows it at ${peerURLs.join(', ')}: after a restart of the others, nobody finds it`;
+    const text = `member ${name} is reachable at ${url} but registered at ${peerURLs.join(', ')}; the other members will not find it after they restart`;
     const remedy = `Run rosterctl member update ${ID.toString(16)} --peer-urls=${url}.`;
     return [{ name: 'member_moved', severity: 'wrong', text, remedy }];
   });

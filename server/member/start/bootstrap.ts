@@ -85,7 +85,7 @@ async function found(
     const before = answer.value.members.find(({ ID }) => ID === own.id);
     if (before !== undefined && before.clientURLs.length > 0) {
       throw refusal(
-        `member ${hex(own.id)} has already been bootstrapped: the cluster knows it, but ${flags.name}'s data directory is empty. Remove the member, add it again, and start with --initial-cluster-state existing`,
+        `member ${hex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing`,
       );
     }
   }
@@ -100,9 +100,9 @@ async function join(
 ): Promise<Bootstrap> {
   const urls = initial.filter((member) => member !== own).flatMap(({ peerUrls }) => peerUrls);
   if (urls.length === 0) {
-    throw refusal('--initial-cluster-state existing needs the members of that cluster in --initial-cluster');
+    throw refusal('--initial-cluster-state existing requires --initial-cluster to list the existing members');
   }
-  log.info({ 'peer-urls': urls }, 'requesting the members of the cluster');
+  log.info({ 'peer-urls': urls }, "fetching the cluster's member list");
   const refusals: RosterError[] = [];
   // A member that lags behind may not know this one yet, so one matching answer is enough.
   const answers = urls.map(async (url) => {
@@ -135,23 +135,23 @@ function matchingMember(
   const member = ofUrls(own.peerUrls);
   if (member === undefined) {
     return refusal(
-      `${own.name} is not a member of the cluster: first run rosterctl member add ${own.name} --peer-urls=${own.peerUrls.join(',')} there`,
+      `${own.name} is not a member of the cluster; add it first with rosterctl member add ${own.name} --peer-urls=${own.peerUrls.join(',')}`,
     );
   }
   if (existing.length !== initial.length) {
     return refusal(
-      `member count is unequal: the cluster has ${existing.length} members (${existing.map(describe).join(', ')}), --initial-cluster names ${initial.length}`,
+      `member count is unequal: the cluster has ${existing.length} members (${existing.map(describe).join(', ')}), but --initial-cluster lists ${initial.length}`,
     );
   }
   const strange = initial.find(({ peerUrls }) => ofUrls(peerUrls) === undefined);
   if (strange !== undefined) {
     return refusal(
-      `unmatched member while checking PeerURLs: the cluster has no member with the URLs ${strange.peerUrls.join(',')} that --initial-cluster gives for ${strange.name}`,
+      `unmatched member while checking PeerURLs: the cluster has no member with the URLs ${strange.peerUrls.join(',')} that --initial-cluster lists for ${strange.name}`,
     );
   }
   if (member.name !== '') {
     return refusal(
-      `member ${hex(member.ID)} (${member.name}) has been started before, but its data directory is empty: with the same ID it could vote twice. Remove the member and add it again`,
+      `member ${hex(member.ID)} (${member.name}) has been started before, but its data directory is empty; reusing its ID could let it vote twice. Remove the member and add it again`,
     );
   }
   return member;
@@ -165,7 +165,7 @@ function unreachable(urls: readonly string[], errors: readonly Error[]): RosterE
   const reasons = urls.map((url, i) => `${url}: ${errors[i]!.message}`).join('; ');
   return otherError(
     GrpcStatus.UNAVAILABLE,
-    `cannot fetch cluster info from peer urls: none of the members in --initial-cluster has answered (${reasons})`,
+    `cannot fetch cluster info from peer urls: none of the members in --initial-cluster responded (${reasons})`,
   );
 }
 

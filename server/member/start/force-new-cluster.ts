@@ -47,23 +47,18 @@ export async function forceNewCluster(options: ForceOptions): Promise<RecoveredL
   const { wal, recovered, applied, self, directory, log } = options;
   const marker = join(directory, MARKER);
   if (fs.existsSync(marker)) {
-    log.warn(
-      '--force-new-cluster is ignored, because an earlier start has already forced a new cluster. Remove the flag',
-    );
+    log.warn('ignoring --force-new-cluster because a previous start already forced a new cluster; remove the flag');
     return recovered;
   }
   const forced = forcedEntries(recovered, applied, self);
   if (forced instanceof RosterError) throw forced;
   const { entries, hardState } = forced ?? { entries: [], hardState: recovered.hardState };
-  if (forced === undefined) log.warn('--force-new-cluster: this member is already the only one of its cluster');
+  if (forced === undefined) log.warn('--force-new-cluster: this member is already the only member of its cluster');
   else {
     const working = await options.findWorking();
     if (working !== undefined) throw worksStill(working);
     const removed = forced.removed.map((id) => id.toString(16));
-    log.warn(
-      { removed },
-      'FORCING A NEW CLUSTER: all other members are removed for good and must not be started again',
-    );
+    log.warn({ removed }, 'FORCING A NEW CLUSTER: all other members are permanently removed and must not be restarted');
     await calledBack((done) => wal.append(entries, hardState, done));
   }
   // If a crash prevents this, the next start finds a single voter and has nothing to do.
@@ -74,7 +69,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<RecoveredL
 function worksStill({ name, ID, peerURLs }: Member): RosterError {
   return otherError(
     GrpcStatus.FAILED_PRECONDITION,
-    `--force-new-cluster: member ${name === '' ? ID.toString(16) : name} at ${peerURLs.join(', ')} is healthy, so the cluster still has its majority; forcing a new one would make two clusters with different data. Start without the flag, or stop the other members first`,
+    `--force-new-cluster: member ${name === '' ? ID.toString(16) : name} at ${peerURLs.join(', ')} is healthy, so the cluster still has quorum; forcing a new cluster would cause a split brain. Start without the flag, or stop the other members first`,
   );
 }
 
@@ -134,7 +129,7 @@ export function forcedEntries(
   if (!conf.voters.includes(self)) {
     return otherError(
       GrpcStatus.FAILED_PRECONDITION,
-      '--force-new-cluster: this member belongs to no cluster (it never caught up, or was removed), so its data directory has no data to keep',
+      '--force-new-cluster: this member does not belong to a cluster (it never caught up or was removed), so it has no data to keep',
     );
   }
   const removed = [...conf.voters, ...conf.learners].filter((id) => id !== self);

@@ -83,7 +83,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   const dataDir = await openDataDir(options.dataDir, {
     warn: (message) => log.warn(message),
     wait: options.wait,
-    onWait: () => options.onProgress?.('waiting for the process that has the data directory'),
+    onWait: () => options.onProgress?.('waiting for another process to release the data directory'),
     ...(options.walDir === undefined || options.walDir === '' ? {} : { walDir: options.walDir }),
   });
   let staging: LmdbStaging | undefined;
@@ -92,7 +92,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     const backends = new LmdbStaging({
       folder: dataDir.db,
       onCommit: (ms) => measurements?.backendCommit.observe(ms),
-      warn: (error) => log.warn({ error }, 'an old database was left behind; the next start removes it'),
+      warn: (error) => log.warn({ error }, 'cannot remove an old database; will retry on the next start'),
     });
     staging = backends;
     const { clock, limits } = options;
@@ -103,8 +103,8 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     });
     if (!disk.list().some((name) => segmentNumber(name) !== undefined)) forgetUnfinishedStart(backends.first);
     await inSlices(machine.restore(), (rows) => {
-      log.info({ rows }, 'reading the store');
-      options.onProgress?.(`reading the store: ${rows} rows`);
+      log.info({ rows }, 'loading the store');
+      options.onProgress?.(`loading the store: ${rows} rows`);
     });
     const opened = await openLog(disk, machine, dataDir, options);
     keepIdentity(dataDir, opened.identity, log);
@@ -143,8 +143,8 @@ async function openLog(
   const { appliedIndex, snapshotMark } = machine;
   const read = (mark: typeof snapshotMark) =>
     inSlices(recoverForState(disk, { appliedIndex }, mark), (progress) => {
-      log.info(progress, 'reading the log');
-      onProgress?.('reading the log');
+      log.info(progress, 'reading the write-ahead log');
+      onProgress?.('reading the write-ahead log');
     });
   let found = await read(snapshotMark);
   if (found.kind === 'damaged') {
@@ -163,11 +163,11 @@ async function openLog(
     const recovered = { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] };
     return { wal, recovered, identity, isNew: true };
   }
-  if (found.torn) log.info('the last write before the stop was not finished; it had not been acknowledged');
+  if (found.torn) log.info('discarded an incomplete, unacknowledged write from before the last shutdown');
   const { identity } = found;
   if (machine.membership.members.length === 0) await writeBootstrap(machine, foundersOf(identity, founders, log));
   const { wal, start } = await calledBack<OpenLog>((done) => openForState(disk, found, {}, done));
-  if (found.resetTo !== undefined) log.info({ ...found.resetTo }, 'the log goes on after the snapshot installed last');
+  if (found.resetTo !== undefined) log.info({ ...found.resetTo }, 'resuming the log from the last installed snapshot');
   if (snapshotMark !== undefined) machine.installed();
   return { wal, recovered: start, identity, isNew: false };
 }
@@ -177,7 +177,7 @@ function foundersOf(identity: Identity, founders: StorageOptions['founders'], lo
   const begin = founders(identity);
   if (begin === undefined)
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `the database is missing. ${addAgain(identity.memberId)}`);
-  log.warn('the database is missing: it is made anew from the log, which goes back to the beginning');
+  log.warn('the database is missing; rebuilding it from the write-ahead log, which has the full history');
   return begin;
 }
 
@@ -189,7 +189,7 @@ function keepIdentity(dataDir: DataDir, { memberId, clusterId }: Identity, log: 
     dataDir.mark({ identity: { memberId, clusterId }, completeAt: undefined });
   } catch (error) {
     if (completeAt !== undefined) throw error;
-    log.warn({ error }, 'the data directory could not be marked with the id of its member; the next start tries again');
+    log.warn({ error }, 'cannot record the member ID in the data directory; will retry on the next start');
   }
 }
 
@@ -199,12 +199,9 @@ async function complete(machine: StateMachine, dataDir: DataDir, log: Logger): P
   try {
     await calledBack((done) => machine.commit(done));
     dataDir.mark({ completeAt: machine.appliedIndex });
-    log.info(
-      { index: machine.appliedIndex },
-      'the database has everything that was acknowledged: start the member again',
-    );
+    log.info({ index: machine.appliedIndex }, 'all acknowledged writes are saved in the database; restart the member');
   } catch (error) {
-    log.error({ error }, 'the database could not be completed: what was acknowledged in the last seconds may be lost');
+    log.error({ error }, 'cannot flush the database; writes acknowledged in the last few seconds may be lost');
   }
 }
 

@@ -74,14 +74,11 @@ async function withoutLeader(options: ReadinessOptions, signal: AbortSignal): Pr
     }
     const joining = machine.confState.voters.length === 0;
     const fields = { leader: leader.toString(16), appliedIndex, commitIndex, reachable: options.reachable() };
-    if (joining) log.info(fields, 'waiting for the leader to send the state of the cluster');
+    if (joining) log.info(fields, 'waiting for the leader to send the cluster state');
     else if (leader !== 0n || appliedIndex < commitIndex) log.info(fields, 'catching up with the log');
     else if (aloneMs < patienceMs) log.info(fields, 'waiting for a leader');
     else {
-      log.warn(
-        fields,
-        'no leader: serving clients anyway; until there is one, they can only read the state of this member',
-      );
+      log.warn(fields, 'no leader: serving clients anyway; only local reads are available until a leader is elected');
       return;
     }
   }

@@ -16,14 +16,14 @@ const MARKER = 'unusable';
 export function rejoinText({ ID, name, peerURLs }: Pick<Member, 'ID' | 'name' | 'peerURLs'>): string {
   const id = ID.toString(16);
   const add = `rosterctl member add ${name === '' ? 'NAME' : name} --peer-urls=${peerURLs.join(',')}`;
-  return `Remove this member and add it again: \`rosterctl member remove ${id}\`, \`${add}\`; then start it with an empty --data-dir and --initial-cluster-state existing`;
+  return `Remove this member and add it again: run \`rosterctl member remove ${id}\` and \`${add}\`, then start it with an empty --data-dir and --initial-cluster-state existing`;
 }
 
 /** For a member and a cluster that were not restored from the same snapshot. */
 export function foreignError(self: Pick<Member, 'ID' | 'name' | 'peerURLs'>, directory: string): RosterError {
   return otherError(
     GrpcStatus.FAILED_PRECONDITION,
-    `the data directory ${directory} does not belong to the running cluster: one member cannot be restored from a snapshot alone. ${rejoinText(self)}. (To restore the whole cluster, stop all members and restore each of them from the same file)`,
+    `the data directory ${directory} does not belong to the running cluster: you cannot restore an individual member from a snapshot. ${rejoinText(self)}. To restore the whole cluster instead, stop all members and restore each from the same file`,
   );
 }
 
@@ -45,7 +45,7 @@ export function refuseDirectoryOfOther(
   const describe = ({ ID, name }: Member) => `${name} (${ID.toString(16)})`;
   throw otherError(
     GrpcStatus.FAILED_PRECONDITION,
-    `the data directory ${flags['data-dir']} belongs to member ${describe(owner)}, but --name and the peer URLs are those of member ${describe(meant)}: start each member with its own --data-dir`,
+    `the data directory ${flags['data-dir']} belongs to member ${describe(owner)}, but --name and the peer URLs match member ${describe(meant)}; start each member with its own --data-dir`,
   );
 }
 
@@ -58,8 +58,8 @@ export function contradictionError(
 ): RosterError {
   const remedy = {
     logWentBack: rejoinText(self),
-    unknownToLeader: `Keep ${directory} until you know that the cluster has every write. ${rejoinText(self)}`,
-    twoLeaders: 'Start this member again, and replace the one that was started with an old copy',
+    unknownToLeader: `Keep ${directory} until you have confirmed that the cluster has every write. ${rejoinText(self)}`,
+    twoLeaders: 'Restart this member, and replace the member that was started from an old copy of its data',
   }[kind];
   const text = `${error.message}. ${remedy}`;
   if (kind === 'logWentBack') mark(directory, text);

@@ -22,7 +22,7 @@ export function wildcardWarnings(flags: ServeFlags, isNew: boolean): string[] {
       .filter((url) => WILDCARD.test(url))
       .map(
         (url) =>
-          `--${name} ${url}: other machines cannot connect to this address; give one that they can reach, such as http://10.0.0.1:2379`,
+          `--${name} ${url}: other hosts cannot connect to this address; use a routable address, such as http://10.0.0.1:2379`,
       ),
   );
 }
@@ -42,7 +42,7 @@ export function peerWarnings(flags: ServeFlags): string[] {
   const open = flags['listen-peer-urls'].filter((url) => isReachable(url) && !(certified && url.startsWith('https:')));
   if (open.length === 0) return [];
   return [
-    `anyone who can reach ${open.join(' or ')} can act as a member, and read and change all keys without a login: use https:// with --peer-trusted-ca-file, or let only the other members reach it`,
+    `anyone who can reach ${open.join(' or ')} can impersonate a member and read or modify all keys without authenticating; use https:// with --peer-trusted-ca-file, or restrict access to the other members`,
   ];
 }
 
@@ -54,7 +54,7 @@ export function openWarnings(flags: ServeFlags): string[] {
   );
   if (open.length === 0) return [];
   return [
-    `anyone who can reach ${open.join(' or ')} can read and change all keys: enable authentication (rosterctl auth enable) or require client certificates (--client-cert-auth); ALLOW_NONE_AUTHENTICATION=yes silences this warning`,
+    `anyone who can reach ${open.join(' or ')} can read and modify all keys; enable authentication (rosterctl auth enable) or require client certificates (--client-cert-auth). Set ALLOW_NONE_AUTHENTICATION=yes to silence this warning`,
   ];
 }
 
@@ -74,6 +74,6 @@ export function warnOfOtherPeerUrls(
       'peer-urls': self.peerURLs,
       'initial-advertise-peer-urls': advertised,
     },
-    'the data directory was created with other --initial-* flags, which remain in effect; member update changes them',
+    'the data directory was created with different --initial-* flags, which remain in effect; use rosterctl member update to change the peer URLs',
   );
 }

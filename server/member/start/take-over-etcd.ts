@@ -22,14 +22,14 @@ export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> 
       const nowMs = performance.now();
       if (nowMs - reportedMs < PROGRESS_INTERVAL_MS) return;
       reportedMs = nowMs;
-      log.info({ bytes, total }, "reading etcd's database");
-      onProgress?.(`reading etcd's database: ${Math.floor((100 * bytes) / Math.max(1, total))} %`);
+      log.info({ bytes, total }, 'reading the etcd database');
+      onProgress?.(`reading the etcd database: ${Math.floor((100 * bytes) / Math.max(1, total))}%`);
     },
   });
   if (taken === undefined) return;
   const { revision, unapplied, kept } = taken;
   log.warn(
     { revision, replayed: unapplied },
-    `converted the etcd data directory. etcd's files are unchanged in ${kept}: remove them when you no longer need them`,
+    `converted the etcd data directory. The original files are preserved in ${kept}; remove them when you no longer need them`,
   );
 }

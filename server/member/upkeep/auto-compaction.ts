@@ -129,7 +129,7 @@ export class AutoCompaction {
     if (due !== undefined) this.#compact(due, 'auto-compaction', () => this.#schedule.done(clock.nowMs(), due));
     else {
       const early = this.#pressed();
-      if (early !== undefined) this.#compact(early, 'early auto-compaction (the space quota is nearly used up)');
+      if (early !== undefined) this.#compact(early, 'early auto-compaction (the storage quota is nearly full)');
     }
   }
 

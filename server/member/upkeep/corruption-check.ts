@@ -40,7 +40,7 @@ export async function keepComparing(world: CorruptionWorld, intervalMs: number, 
     if (!world.node.status().isLeader) continue;
     await compareMembers(world).catch((error: unknown) => {
       if (!(error instanceof RosterError)) throw error;
-      world.log.warn({ error }, 'cannot compare the data of the members');
+      world.log.warn({ error }, 'cannot run the data consistency check');
     });
   }
 }
@@ -69,12 +69,12 @@ export async function checkBeforeStart(world: CorruptionWorld): Promise<void> {
   const different = same.filter(({ hash }) => hash !== own.hash);
   world.log.info(
     { revision: own.revision, compared: same.length, different: different.length },
-    'compared the data with other members',
+    'compared data with the other members',
   );
   if (different.length === 0 || different.length < same.length / 2) return;
   throw otherError(
     GrpcStatus.DATA_LOSS,
-    `found data inconsistency with peers: at revision ${own.revision}, ${different.length} of ${same.length} members have other data than this one. Remove this member and add it again with an empty data directory`,
+    `found data inconsistency with peers: at revision ${own.revision}, ${different.length} of ${same.length} members have different data from this member. Remove this member and add it again with an empty data directory`,
   );
 }
 
@@ -143,7 +143,7 @@ async function ask(
     return await Promise.any(peerURLs.map((url) => world.askHash(url, revision, ASK_TIMEOUT_MS)));
   } catch (error) {
     const { errors } = error as AggregateError;
-    world.log.warn({ member: ID.toString(16), error: errors[0] }, 'cannot get the data hash of a member');
+    world.log.warn({ member: ID.toString(16), error: errors[0] }, "cannot fetch a member's data hash");
     return undefined;
   }
 }
@@ -154,8 +154,8 @@ function raise(world: CorruptionWorld, memberID: bigint): Promise<void> {
   world.log.error(
     { member: memberID.toString(16) },
     memberID === UNKNOWN_MEMBER
-      ? 'CORRUPT: the data of the members differs, and no majority agrees. Writes are refused until the alarm is disarmed'
-      : 'CORRUPT: the data of a member differs from that of the majority. Remove the member, add it again with an empty data directory, then disarm the alarm',
+      ? 'CORRUPT: members have inconsistent data and no majority agrees. Writes are rejected until the alarm is disarmed'
+      : "CORRUPT: a member's data differs from the majority. Remove the member, add it again with an empty data directory, then disarm the alarm",
   );
   const alarm = { action: AlarmAction.values.ACTIVATE, memberID, alarm: CORRUPT, automatic: false };
   return new Promise((resolve) => {

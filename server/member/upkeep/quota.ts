@@ -140,15 +140,15 @@ export class Quota implements SpaceQuota {
     node.propose({ alarm: { action, memberID: memberId, alarm: NOSPACE, automatic: true } }, (result) => {
       this.#busy = false;
       const fields = { 'used-bytes': machine.usedBytes, 'quota-bytes': this.bytesMax };
-      if (result instanceof RosterError) log.warn({ error: result }, 'the NOSPACE alarm could not be changed');
+      if (result instanceof RosterError) log.warn({ error: result }, 'cannot update the NOSPACE alarm');
       else if (action === ACTIVATE && this.#raisedForDisk) {
-        log.info('the NOSPACE alarm is raised: the cluster takes only deletes and compactions until the disk has room');
+        log.info('raised the NOSPACE alarm: writes are limited to deletes and compactions until disk space is freed');
       } else if (action === ACTIVATE) {
         log.warn(
           fields,
-          'NOSPACE: the quota is used up, and the cluster takes only deletes and compactions. Compact history, delete keys, or raise --quota-backend-bytes',
+          'NOSPACE: the storage quota is exhausted, so writes are limited to deletes and compactions. Compact history, delete keys, or raise --quota-backend-bytes',
         );
-      } else log.info(fields, 'the NOSPACE alarm is cleared: there is room again');
+      } else log.info(fields, 'cleared the NOSPACE alarm: space is available again');
       for (const done of this.#waiting.splice(0)) done();
     });
   }
@@ -161,7 +161,7 @@ export class Quota implements SpaceQuota {
     if (reached > this.#warned) {
       this.#options.log.warn(
         { 'used-bytes': this.#options.machine.usedBytes, 'quota-bytes': this.bytesMax },
-        `${Math.floor(part * 100)} % of the space quota is in use`,
+        `${Math.floor(part * 100)}% of the storage quota is in use`,
       );
     }
     this.#warned = reached;

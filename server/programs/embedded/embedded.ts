@@ -69,7 +69,7 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
 export async function startCluster(options: ClusterOptions = {}): Promise<EmbeddedCluster> {
   checkCluster('startCluster', options);
   const { size = 3, flags = {} } = options;
-  if (!Number.isInteger(size) || size < 1) throw wrong('size', 'a number of members from 1', size);
+  if (!Number.isInteger(size) || size < 1) throw wrong('size', 'a positive integer', size);
   return withFreePorts(2 * size, async (ports) => {
     const places = Array.from({ length: size }, (_, index) => ({
       name: `m${index + 1}`,

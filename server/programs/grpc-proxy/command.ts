@@ -7,9 +7,9 @@ import { startProxy } from './proxy.ts';
 
 const help = `usage: roster grpc-proxy start [flags]
 
-Takes load off a cluster with many clients: clients that watch the same keys
-share one watch, lease renewals share one stream, and serializable reads are
-cached.
+Reduces the load on a cluster with many clients. The proxy coalesces watches on
+the same keys, sends lease renewals over one stream, and caches serializable
+reads.
 
 ${VALUES_HELP}
 ${describeFlags(proxyFlags)}
@@ -23,10 +23,10 @@ export function runGrpcProxy(args: readonly string[], signal: AbortSignal, onRea
 async function start(args: readonly string[]): Promise<() => Promise<void>> {
   const { flags, ignored } = readProxyFlags(args);
   const log = createLogger({ level: flags['log-level'], format: flags['log-format'], outputs: ['default'] });
-  if (ignored.length > 0) log.warn({ flags: ignored }, 'flags without effect in Roster are ignored');
+  if (ignored.length > 0) log.warn({ flags: ignored }, 'ignoring flags that have no effect in Roster');
   const proxy = await startProxy(flags, log);
   return async () => {
-    log.info('stopping; waiting for calls in progress');
+    log.info('stopping; waiting for in-flight requests');
     await proxy.close();
     log.info('stopped');
   };

@@ -33,82 +33,75 @@ function unsupported(initial: string, reason: string): Flag<string> {
 }
 
 export const proxyFlags = {
-  'listen-addr': text('127.0.0.1:23790', 'address on which clients connect, as host:port'),
-  endpoints: { ...list('members of the cluster, as host:port or URL'), initial: ['127.0.0.1:2379'] },
-  'endpoints-auto-sync-interval': unsupported('0', 'the endpoints come from --endpoints or from SRV records'),
+  'listen-addr': text('127.0.0.1:23790', 'address to listen on, as host:port'),
+  endpoints: { ...list('cluster endpoints, as host:port or URL'), initial: ['127.0.0.1:2379'] },
+  'endpoints-auto-sync-interval': unsupported('0', 'use --endpoints or --discovery-srv to set the endpoints'),
   'discovery-srv': {
     ...srvFlags['discovery-srv'],
-    help: 'DNS domain whose SRV records list the endpoints, instead of --endpoints',
+    help: 'DNS domain to query for SRV records of the endpoints; overrides --endpoints',
   },
   'discovery-srv-name': {
     ...srvFlags['discovery-srv-name'],
-    help: 'suffix of the service name in these records: _etcd-client-NAME._tcp',
+    help: 'suffix for the SRV service name, as in _etcd-client-NAME._tcp',
   },
   'discovery-dns-servers': srvFlags['discovery-dns-servers'],
-  'insecure-discovery': flag(false, 'also use SRV records of endpoints without TLS'),
-  namespace: literal('', 'prefix that is added to all keys of clients, and removed from answers'),
+  'insecure-discovery': flag(false, 'accept SRV records for endpoints without TLS'),
+  namespace: literal('', 'prefix to add to all keys in requests and strip from responses'),
   'advertise-client-url': text(
     '127.0.0.1:23790',
-    'address that member lists show instead of the members (empty: the members)',
+    'address to return in member lists in place of the cluster members (empty: list the members)',
   ),
   'resolver-prefix': literal('', 'key prefix under which proxies register themselves in the store'),
-  'resolver-ttl': whole(0, 0, UINT32_MAX, 'time after which the registration of a stopped proxy expires, in seconds'),
-  'cache-max-age': duration(1000, 0, 'maximum age of cached answers to serializable reads (0: no cache)'),
-  'cache-max-bytes': whole(64 * MIB, 0, Number.MAX_SAFE_INTEGER, 'maximum size of these cached answers, in bytes'),
+  'resolver-ttl': whole(0, 0, UINT32_MAX, "TTL of the proxy's registration, in seconds"),
+  'cache-max-age': duration(1000, 0, 'maximum age of cached responses to serializable reads (0: disable the cache)'),
+  'cache-max-bytes': whole(64 * MIB, 0, Number.MAX_SAFE_INTEGER, 'maximum size of the read cache, in bytes'),
   'metrics-addr': optionalUrls('additional URLs that serve /metrics and /health'),
-  'max-send-bytes': whole(1.5 * MIB, 1, 64 * MIB, 'maximum size of a request, in bytes'),
-  'max-concurrent-streams': whole(10_000, 1, UINT32_MAX, 'maximum number of concurrent HTTP/2 streams of a connection'),
+  'max-send-bytes': whole(1.5 * MIB, 1, 64 * MIB, 'maximum request size, in bytes'),
+  'max-concurrent-streams': whole(10_000, 1, UINT32_MAX, 'maximum number of concurrent HTTP/2 streams per connection'),
   'grpc-keepalive-min-time': durationOrOff(
     5000,
-    'minimum time between two pings of a client; clients that ping more often are disconnected (0: no limit)',
+    'minimum interval between client pings; clients that ping more often are disconnected (0: no limit)',
   ),
-  'grpc-keepalive-interval': durationOrOff(
-    7_200_000,
-    'time without traffic after which the proxy pings a client (0: never)',
-  ),
+  'grpc-keepalive-interval': durationOrOff(7_200_000, 'idle time before the proxy pings a client (0: never)'),
   'grpc-keepalive-timeout': durationOrOff(
     20_000,
-    'time a client has to answer such a ping before its connection is closed (0: the proxy never pings)',
+    'how long to wait for a ping response before closing the connection (0: disable pings)',
   ),
-  'dial-timeout': duration(5000, 1, 'time limit for finding an endpoint that answers'),
+  'dial-timeout': duration(5000, 1, 'timeout for finding a reachable endpoint'),
   cert: text(
     '',
-    'client certificate for the members (PEM file); it must not have a common name, which would become the user of all clients',
+    'client certificate for connecting to the cluster (PEM file); must not have a common name, or every client would authenticate as that user',
   ),
-  key: text('', 'private key of --cert (PEM file)'),
-  cacert: text('', 'CA certificates that verify the members (PEM file)'),
-  'insecure-skip-tls-verify': flag(false, 'DANGEROUS: do not verify the certificates of the members'),
-  'cert-file': text('', 'certificate of the proxy for clients (PEM file); they then connect with TLS'),
-  'key-file': text('', 'private key of --cert-file (PEM file)'),
+  key: text('', 'private key for --cert (PEM file)'),
+  cacert: text('', 'CA certificates used to verify the members (PEM file)'),
+  'insecure-skip-tls-verify': flag(false, 'DANGEROUS: skip verification of member certificates'),
+  'cert-file': text('', 'server certificate presented to clients (PEM file); enables TLS'),
+  'key-file': text('', 'private key for --cert-file (PEM file)'),
   'trusted-ca-file': text(
     '',
-    'CA certificates that verify clients (PEM file); every client must then have a certificate',
+    'CA certificates used to verify clients (PEM file); if set, every client must present a certificate',
   ),
-  'client-crl-file': text('', 'revoked client certificates (X.509 CRL, PEM or DER file)'),
-  'auto-tls': flag(false, 'create a self-signed certificate for clients if there is no --cert-file'),
-  'self-signed-cert-validity': whole(1, 1, YEARS_MAX, 'validity of that certificate, in years'),
-  'data-dir': literal('default.proxy', 'directory for the certificate of --auto-tls'),
-  'listen-cipher-suites': list("cipher suites for TLS 1.2 with clients, by Go's names"),
-  'tls-min-version': choice('TLS1.2', ['TLS1.2', 'TLS1.3'], 'lowest TLS version that is accepted'),
-  'tls-max-version': choice('', ['', 'TLS1.2', 'TLS1.3'], 'highest TLS version that is accepted (default: no limit)'),
+  'client-crl-file': text('', 'revocation list for client certificates (X.509 CRL, PEM or DER file)'),
+  'auto-tls': flag(false, 'generate a self-signed certificate for client connections if --cert-file is not set'),
+  'self-signed-cert-validity': whole(1, 1, YEARS_MAX, 'validity period of the --auto-tls certificate, in years'),
+  'data-dir': literal('default.proxy', 'directory for the --auto-tls certificate'),
+  'listen-cipher-suites': list('TLS 1.2 cipher suites for client connections, using Go names'),
+  'tls-min-version': choice('TLS1.2', ['TLS1.2', 'TLS1.3'], 'minimum TLS version'),
+  'tls-max-version': choice('', ['', 'TLS1.2', 'TLS1.3'], 'maximum TLS version (default: the latest supported)'),
   'experimental-serializable-ordering': flag(
     false,
-    'serializable reads never return an older revision than before; turns the cache off',
+    'ensure that serializable reads never return an older revision than a previous read; disables the cache',
   ),
   'experimental-leasing-prefix': unsupported('', 'with leasing, a disconnected proxy could serve stale values'),
-  debug: flag(false, 'the same as --log-level debug'),
-  'log-level': choice(
-    'info',
-    ['debug', 'info', 'warn', 'error', 'panic', 'fatal'],
-    'minimum severity of the messages that are logged',
-  ),
-  'log-format': choice('json', ['json', 'console'], "'json', or 'console' for human-readable lines"),
-  'max-recv-bytes': whole(2 ** 31 - 1, 1, Number.MAX_SAFE_INTEGER, 'accepted, no effect: responses may have any size'),
-  'dial-keepalive-time': duration(0, 0, 'accepted, no effect: dead connections are always detected'),
-  'dial-keepalive-timeout': duration(20_000, 0, 'accepted, no effect: see --dial-keepalive-time'),
-  'permit-without-stream': flag(false, 'accepted, no effect: see --dial-keepalive-time'),
-  'enable-pprof': flag(false, 'accepted, no effect: /debug/pprof exists only in Go programs'),
-  'experimental-enable-grpc-logging': flag(false, 'accepted, no effect: see --log-level'),
+  debug: flag(false, 'same as --log-level debug'),
+  'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),
+  'log-format': choice('json', ['json', 'console'], "log format: 'json', or 'console' for human-readable output"),
+  'max-recv-bytes': whole(2 ** 31 - 1, 1, Number.MAX_SAFE_INTEGER, 'has no effect: response size is unlimited'),
+  'dial-keepalive-time': duration(0, 0, 'has no effect: dead connections are always detected'),
+  'dial-keepalive-timeout': duration(20_000, 0, 'has no effect: see --dial-keepalive-time'),
+  'permit-without-stream': flag(false, 'has no effect: see --dial-keepalive-time'),
+  'enable-pprof': flag(false, 'has no effect: /debug/pprof exists only in Go programs'),
+  'experimental-enable-grpc-logging': flag(false, 'has no effect: see --log-level'),
 } satisfies FlagTable;
 
 export type ProxyFlags = FlagValues<typeof proxyFlags>;
@@ -121,25 +114,26 @@ const WITHOUT_EFFECT = Object.entries(proxyFlags)
 export function readProxyFlags(args: readonly string[]): { flags: ProxyFlags; ignored: string[] } {
   const { values: flags, given } = parseFlags(proxyFlags, args, {});
   hostPort(flags['listen-addr'], 'listen-addr');
-  if (flags.endpoints.length === 0) throw new UsageError('--endpoints must name at least one member');
+  if (flags.endpoints.length === 0) throw new UsageError('--endpoints must list at least one member');
   for (const [cert, key] of [
     ['cert', 'key'],
     ['cert-file', 'key-file'],
   ] as const) {
     if ((flags[cert] === '') !== (flags[key] === ''))
-      throw new UsageError(`--${cert} and --${key} must be given together`);
+      throw new UsageError(`--${cert} and --${key} must be set together`);
   }
   const { 'resolver-prefix': prefix, 'resolver-ttl': ttl } = flags;
-  if (prefix !== '' && ttl < 1) throw new UsageError(`invalid resolver-ttl ${ttl}: --resolver-prefix needs at least 1`);
-  if (prefix === '' && ttl > 0) throw new UsageError('invalid resolver-prefix: --resolver-ttl needs it');
+  if (prefix !== '' && ttl < 1)
+    throw new UsageError(`invalid resolver-ttl ${ttl}: --resolver-prefix requires a TTL of at least 1`);
+  if (prefix === '' && ttl > 0) throw new UsageError('invalid resolver-prefix: required with --resolver-ttl');
   if (prefix !== '' && flags['advertise-client-url'] === '') {
-    throw new UsageError('invalid advertise-client-url: --resolver-prefix needs it');
+    throw new UsageError('invalid advertise-client-url: required with --resolver-prefix');
   }
   if (flags['client-crl-file'] !== '' && flags['trusted-ca-file'] === '') {
-    throw new UsageError('--client-crl-file needs --trusted-ca-file: otherwise it revokes nothing');
+    throw new UsageError('--client-crl-file has no effect without --trusted-ca-file');
   }
   if (flags['trusted-ca-file'] !== '' && flags['cert-file'] === '' && !flags['auto-tls']) {
-    throw new UsageError('--trusted-ca-file needs --cert-file or --auto-tls: otherwise clients connect without TLS');
+    throw new UsageError('--trusted-ca-file requires --cert-file or --auto-tls; otherwise clients connect without TLS');
   }
   if (flags.debug) flags['log-level'] = 'debug';
   return { flags, ignored: WITHOUT_EFFECT.filter((name) => given.has(name)).map((name) => `--${name}`) };

@@ -109,7 +109,7 @@ class Renewals {
   renew(ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
     this.#world.leases.asked++;
     if (this.#waiting >= RENEWALS_MAX) {
-      done(tooMany('renewals wait for the store', RENEWALS_MAX));
+      done(tooMany('pending lease renewals', RENEWALS_MAX));
       return;
     }
     this.#waiting++;

@@ -23,23 +23,23 @@ export function proxyMetrics({ cache, watches, leases, calls, clientBytes }: Pro
   counter(`${prefix}cache_hits_total`, 'Serializable reads answered from the cache.', () => cache.hits);
   counter(`${prefix}cache_misses_total`, 'Serializable reads not answered from the cache.', () => cache.misses);
   gauge(`${prefix}cache_keys_total`, 'Responses in the cache.', () => cache.size);
-  gauge(`${prefix}watchers_coalescing_total`, 'Client watches that share a watch at the store.', () =>
+  gauge(`${prefix}watchers_coalescing_total`, 'Client watches that share an upstream watch.', () =>
     Math.max(0, watches.receivers - watches.broadcasts),
   );
   counter(
     `${prefix}events_coalescing_total`,
-    'Events delivered to further clients of a shared watch.',
+    'Events delivered to additional clients of a shared watch.',
     () => watches.eventsShared,
   );
   gauge('roster_grpc_proxy_cache_bytes', 'Size of the cached responses in bytes.', () => cache.bytes);
   gauge('roster_grpc_proxy_watchers', 'Client watches.', () => watches.receivers);
   gauge(
     'roster_grpc_proxy_upstream_watchers',
-    'Watches at the store that serve the client watches.',
+    'Upstream watches that serve the client watches.',
     () => watches.broadcasts,
   );
   counter('roster_grpc_proxy_lease_renewals_total', 'Lease renewals requested by clients.', () => leases.asked);
-  counter('roster_grpc_proxy_upstream_lease_renewals_total', 'Lease renewals sent to the store.', () => leases.sent);
+  counter('roster_grpc_proxy_upstream_lease_renewals_total', 'Lease renewals sent to the cluster.', () => leases.sent);
   counter(
     'etcd_network_client_grpc_received_bytes_total',
     'The total number of bytes received from grpc clients.',

@@ -100,7 +100,7 @@ export async function startProxy(flags: ProxyFlags, log: Logger): Promise<Runnin
     calls: all.counts,
     clientBytes: () => listeners.grpcBytes,
   });
-  const onBug = (error: Error) => log.error({ error }, 'an HTTP request failed');
+  const onBug = (error: Error) => log.error({ error }, 'HTTP request failed');
   listeners.serve(proxyApps(metrics, () => health(upstream), onBug));
   const close = async () => {
     stopping.abort();
@@ -196,7 +196,7 @@ function rejectCommonName(file: string, pem: string | Uint8Array): void {
   }
   const name = /^CN=(.+)$/m.exec(subject)?.[1];
   if (name === undefined) return;
-  const text = `--cert: cert has non empty Common Name (${name}): ${file}. All clients of the proxy would be that user; use a certificate without a common name`;
+  const text = `--cert: cert has non empty Common Name (${name}): ${file}. Every proxy client would authenticate as that user; use a certificate without a common name`;
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
@@ -207,7 +207,7 @@ async function endpointsOf(flags: ProxyFlags): Promise<readonly string[]> {
   const found = await endpointsBySrv(dns, { domain, serviceName: flags['discovery-srv-name'] });
   const usable = found.filter(({ url }) => flags['insecure-discovery'] || url.startsWith('https:'));
   if (usable.length > 0) return usable.map(({ url }) => url);
-  const text = `the SRV records of ${domain} name ${found.map(({ url }) => url).join(', ')}, which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
+  const text = `the SRV records for ${domain} list ${found.map(({ url }) => url).join(', ')}, which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 

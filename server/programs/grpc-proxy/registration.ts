@@ -40,9 +40,9 @@ export class Registration extends KeptKeys {
     this.#prefix = prefix;
     this.#wanted = new Map([[key, Buffer.from(value)]]);
     this.#client = client;
-    this.on('written', () => log.info({ key }, 'registered with the resolver prefix'));
+    this.on('written', () => log.info({ key }, 'registered under the resolver prefix'));
     this.on('problem', ({ cause }) => {
-      log.warn({ key, error: cause }, 'cannot register with the resolver prefix: retrying');
+      log.warn({ key, error: cause }, 'cannot register under the resolver prefix; retrying');
     });
     this.reconcile();
   }

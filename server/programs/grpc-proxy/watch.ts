@@ -86,7 +86,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   message(request: m.WatchRequest): void {
     if (this.#over) return;
     if (this.#waiting.length >= STREAM_REQUESTS_MAX) {
-      this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many requests wait on one watch stream'));
+      this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many pending requests on one watch stream'));
       return;
     }
     this.#waiting.push(request);
@@ -211,7 +211,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   #answer(response: m.WatchResponse): void {
     if (this.#over) return;
     if (this.blocked && ++this.#unread > UNREAD_ANSWERS_MAX) {
-      this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client does not read its responses'));
+      this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client is not reading its responses'));
       return;
     }
     this.send(response);

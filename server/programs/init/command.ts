@@ -21,25 +21,25 @@ const LOCAL = '127.0.0.1';
 const NAMES = ['a', 'b', 'c'];
 
 const flags = {
-  name: text('', 'name of this member (default: the host name)'),
-  address: text('', `address at which other machines reach this one (default: ${LOCAL}, for this machine only)`),
-  members: list('all members of a cluster as NAME=ADDRESS, this one included; replaces --address'),
-  'client-port': whole(2379, 1, 65_535, 'port for clients'),
-  'peer-port': whole(2380, 1, 65_535, 'port for the other members'),
+  name: text('', 'name of this member (default: the hostname)'),
+  address: text('', `address that other hosts use to reach this member (default: ${LOCAL}, local access only)`),
+  members: list('all cluster members, including this one, as NAME=ADDRESS; use instead of --address'),
+  'client-port': whole(2379, 1, 65_535, 'port for client traffic'),
+  'peer-port': whole(2380, 1, 65_535, 'port for peer traffic'),
   'data-dir': literal('/var/lib/roster', 'data directory'),
   config: literal('/etc/roster/roster.yaml', 'configuration file to write'),
-  unit: literal('/etc/systemd/system/roster.service', 'systemd unit to write; an empty value writes none'),
-  user: text('roster', 'user of the unit'),
-  force: flag(false, 'replace existing files'),
+  unit: literal('/etc/systemd/system/roster.service', 'systemd unit file to write; leave empty to skip the unit'),
+  user: text('roster', 'user that the systemd service runs as'),
+  force: flag(false, 'overwrite existing files'),
 } as const satisfies FlagTable;
 
 const HELP = `usage: roster init [flags]
 
-Writes the configuration file and the systemd unit of a member, and prints how
-to start it. In a terminal, it asks for the members unless --name, --address or
---members is given.
+Generates a member's configuration file and systemd unit, then prints the
+commands to start it. In a terminal, prompts for the cluster members unless
+--name, --address, or --members is set.
 
-A cluster of three needs one command on each machine, with its own name:
+For a three-member cluster, run this on each host with that host's --name:
 
   roster init --name a --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
 
@@ -84,13 +84,12 @@ function planOf(values: FlagValues<typeof flags>, asked?: Pick<Plan, 'name' | 'm
   if (words.length === 0) {
     const host = address || LOCAL;
     if (!isHost(host))
-      throw new UsageError(`invalid --address ${JSON.stringify(host)}: expected an IP address or a name`);
+      throw new UsageError(`invalid --address ${JSON.stringify(host)}: expected an IP address or a hostname`);
     return { ...plan, name, members: new Map([[name, host]]) };
   }
-  if (address !== '') throw new UsageError('--members has the address of this member: remove --address');
+  if (address !== '') throw new UsageError("--members already includes this member's address; remove --address");
   const members = parseMembers(words);
-  if (!members.has(name))
-    throw new UsageError(`this member is named ${name}, which --members does not contain: set --name`);
+  if (!members.has(name)) throw new UsageError(`this member's name, ${name}, is not listed in --members; set --name`);
   return { ...plan, name, members };
 }
 
@@ -101,16 +100,14 @@ async function askForMembers(ask: Ask): Promise<Pick<Plan, 'name' | 'members'>> 
       if (fits(answer)) return answer;
     }
   };
-  const count = await until('Number of members: 1, or 3 to survive the loss of one', '1', (text) =>
-    /^[13]$/.test(text),
-  );
+  const count = await until('Number of members: 1, or 3 to tolerate one failure', '1', (text) => /^[13]$/.test(text));
   if (count === '1') {
-    const address = await until('Address at which other machines reach this one', LOCAL, isHost);
+    const address = await until('Address that other hosts use to reach this member', LOCAL, isHost);
     return { name: hostname(), members: new Map([[hostname(), address]]) };
   }
   const members = new Map<string, string>();
   for (const name of NAMES) members.set(name, await until(`Address of member ${name}`, '', isHost));
-  const name = await until('Which member is this machine', NAMES[0]!, (text) => members.has(text));
+  const name = await until('Which member runs on this host', NAMES[0]!, (text) => members.has(text));
   return { name, members };
 }
 
@@ -123,7 +120,7 @@ async function askOnTerminal(question: string, initial: string): Promise<string>
     const hint = initial === '' ? '' : ` [${initial}]`;
     return (await terminal.question(`${question}${hint}: `, { signal: closed.signal })).trim() || initial;
   } catch (error) {
-    throw otherError(GrpcStatus.CANCELLED, 'cancelled; no file was written', { cause: error });
+    throw otherError(GrpcStatus.CANCELLED, 'canceled; no files were written', { cause: error });
   } finally {
     terminal.close();
   }
@@ -131,7 +128,7 @@ async function askOnTerminal(question: string, initial: string): Promise<string>
 
 function configText(settings: Readonly<Record<string, string>>, path: string): string {
   const lines = Object.entries(settings).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
-  return `# Flags of roster serve. To check them: roster config check --config-file ${path}\n${lines.join('\n')}\n`;
+  return `# Flags for roster serve. Validate with: roster config check --config-file ${path}\n${lines.join('\n')}\n`;
 }
 
 /** Writes all files, or none if one exists. */
@@ -140,14 +137,14 @@ function writeFiles(files: ReadonlyMap<string, string>, force: boolean): void {
   if (existing.length > 0)
     throw otherError(
       GrpcStatus.ALREADY_EXISTS,
-      `nothing was written, because there is a file already: ${existing.join(', ')}; replace it with --force`,
+      `cannot overwrite existing files: ${existing.join(', ')}; nothing was written. Use --force to overwrite them`,
     );
   for (const [path, content] of files) {
     try {
       mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, content);
     } catch (error) {
-      const text = `cannot write ${path}: ${(error as Error).message}; run as root, or choose other files with --config and --unit`;
+      const text = `cannot write ${path}: ${(error as Error).message}; run as root, or choose different paths with --config and --unit`;
       throw otherError(GrpcStatus.PERMISSION_DENIED, text, { cause: error });
     }
   }
@@ -173,10 +170,10 @@ function nextSteps(plan: Plan, values: FlagValues<typeof flags>, configFile: str
     commands.length === 0 ? [] : [`${title}\n${commands.map((command) => `  ${command}\n`).join('')}`];
   return [
     ...block('To start this member:', start),
-    ...block('On the other machines:', others),
+    ...block('On the other hosts, run:', others),
     ...(values.unit !== '' && isInHome()
       ? [
-          `Services cannot read home folders: ${isExecutable() ? 'move roster to /usr/local/bin, and repeat this with --force' : 'install Node.js and Roster for all users'}.\n`,
+          `The systemd service cannot read home directories: ${isExecutable() ? 'move roster to /usr/local/bin and rerun this command with --force' : 'install Node.js and Roster system-wide'}.\n`,
         ]
       : []),
   ].join('\n');

@@ -57,7 +57,7 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     reaches: (id) => peers.reaches(id),
     ask: (peerUrls, timeoutMs) => peers.status(peerUrls, timeoutMs),
   });
-  const onBug = (error: Error) => log.error({ error }, 'a request failed in an unforeseen way');
+  const onBug = (error: Error) => log.error({ error }, 'request failed with an unexpected error');
   const isLocal = listensLocally(flags);
   const client = clientApp({
     context,
@@ -67,13 +67,13 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     access: {
       cors: flags.cors,
       hostWhitelist: flags['host-whitelist'],
-      onRefused: (host) => log.warn({ host }, 'refused an HTTP request to prevent DNS rebinding (--host-whitelist)'),
+      onRefused: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
       // Other machines cannot reach such a store, but every page that a browser on this one opens could.
       refusesOtherSites: () => flags.cors === ORIGINS_BY_DEFAULT && isLocal && !machine.auth.enabled,
       onOtherSite: (origin) =>
         log.warn(
           { origin },
-          'refused a request of a web page of another site, because the store has no users (--cors)',
+          'rejected a cross-origin request because authentication is disabled; allow the origin with --cors',
         ),
     },
     pprof: flags['enable-pprof'],

@@ -60,7 +60,7 @@ export class Ending {
     if (this.signal.aborted) return;
     this.#log.warn(
       { 'member-id': this.#storage.identity.memberId.toString(16), 'data-dir': this.#flags['data-dir'] },
-      'this member has been removed from the cluster: it stops. Its data directory is of no use any more and must be removed',
+      'this member has been removed from the cluster and is shutting down. Its data directory can no longer be used and must be deleted',
     );
     this.#finish('removed');
   }
@@ -72,7 +72,7 @@ export class Ending {
 
   #fail(error: RosterError): void {
     if (this.signal.aborted) return;
-    this.#log.fatal({ error }, 'this member cannot go on');
+    this.#log.fatal({ error }, 'unrecoverable error; shutting down');
     this.#failure = error;
     this.#finish(error);
   }

@@ -47,7 +47,7 @@ export function createRpcs(parts: RpcParts): Rpcs {
     ...(audit === undefined ? {} : { audit }),
     stopping,
   });
-  const slowCalls = new SlowReports((slow: SlowCall) => log.warn(slow, 'a request took too long'));
+  const slowCalls = new SlowReports((slow: SlowCall) => log.warn(slow, 'request took too long'));
   const methods = counted(allMethods(context), {
     slowMs: flags['warning-unary-request-duration'],
     onSlow: (slow) => slowCalls.add(slow),

@@ -119,8 +119,8 @@ export class Server implements RunningServer {
       tokenTtlSeconds: flags['auth-token-ttl'],
       bcryptCost: flags['bcrypt-cost'],
       onLoginFailed: (user, remote) => {
-        log.warn({ user, remote }, 'a login failed');
-        options.audit?.add({ user, remote, error: 'the login failed' });
+        log.warn({ user, remote }, 'authentication failed');
+        options.audit?.add({ user, remote, error: 'authentication failed' });
       },
     });
     this.#upkeep = new Upkeep({ flags, storage, node, log });
@@ -250,7 +250,7 @@ export class Server implements RunningServer {
     await new Promise<void>((resolve) => {
       this.#node.transferToSuccessor((error) => {
         if (error !== undefined)
-          this.#log.warn({ error }, 'leadership was not handed over: the others will elect a leader');
+          this.#log.warn({ error }, 'leadership transfer failed; the remaining members will elect a leader');
         resolve();
       });
     });
@@ -259,7 +259,7 @@ export class Server implements RunningServer {
     this.#storage.stopWaitingForRoom();
     await new Promise<void>((resolve) => {
       this.#node.stop((error) => {
-        if (error !== undefined) this.#log.error({ error }, 'the log did not close in order');
+        if (error !== undefined) this.#log.error({ error }, 'the write-ahead log did not close cleanly');
         resolve();
       });
     });
@@ -337,7 +337,7 @@ export class Server implements RunningServer {
       {
         node: this.#node,
         membership: () => machine.membership,
-        onRetry: (error) => this.#log.warn({ error }, "the cluster has not taken this member's name yet: trying again"),
+        onRetry: (error) => this.#log.warn({ error }, "cannot publish this member's name to the cluster; retrying"),
       },
       this.#ending.signal,
     );
@@ -348,9 +348,9 @@ export class Server implements RunningServer {
     const { machine, identity } = this.#storage;
     this.#leaders.known(leader);
     const fields = { leader: leader.toString(16), term };
-    if (leader === 0n) this.#log.warn(fields, 'the leader is lost');
-    else if (leader === identity.memberId) this.#log.info(fields, 'this member leads');
-    else this.#log.info(fields, 'a leader is known');
+    if (leader === 0n) this.#log.warn(fields, 'lost leader');
+    else if (leader === identity.memberId) this.#log.info(fields, 'elected leader');
+    else this.#log.info(fields, 'following leader');
     this.#options.onStatus?.(roleText(identity.memberId, leader, machine.membership.members));
   }
 

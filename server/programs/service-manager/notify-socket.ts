@@ -36,7 +36,7 @@ export async function openNotifySocket(address: string, warn: (message: string) 
     const socket = await libcSocket(address, failed);
     if (socket !== undefined) return socket;
   }
-  warn('the service manager is notified by the program systemd-notify, so the unit needs NotifyAccess=all');
+  warn('using systemd-notify to notify the service manager; the unit must set NotifyAccess=all');
   // The variable may no longer be in the environment of this process.
   const env = { ...process.env, NOTIFY_SOCKET: address };
   let last = Promise.resolve();

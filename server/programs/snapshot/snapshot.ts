@@ -14,30 +14,39 @@ import { snapshotStatus } from '../../storage/snapshot/status.ts';
 import { STATUS_FORMATS, statusLines } from '../../storage/snapshot/status-text.ts';
 
 const statusFlags = {
-  'write-out': choice('simple', STATUS_FORMATS, `output format: ${STATUS_FORMATS.join(', ')}; also -w`),
+  'write-out': choice('simple', STATUS_FORMATS, `output format: ${STATUS_FORMATS.join(', ')} (short form: -w)`),
 } as const satisfies FlagTable;
 
 const restoreFlags = {
-  'data-dir': literal('', 'new or empty directory for the data of the member (default: NAME.etcd)'),
-  'wal-dir': literal('', 'new or empty directory for the log of the member (default: in the data directory)'),
-  name: text('default', 'human-readable name of the member, as in --initial-cluster'),
-  'initial-cluster': text('', 'members of the new cluster, as NAME=PEER-URL,... (default: this member alone)'),
+  'data-dir': literal('', 'data directory to restore into; must be new or empty (default: NAME.etcd)'),
+  'wal-dir': literal(
+    '',
+    'directory for the write-ahead log; must be new or empty (default: inside the data directory)',
+  ),
+  name: text('default', 'member name, as listed in --initial-cluster'),
+  'initial-cluster': text('', 'members of the new cluster, as NAME=PEER-URL,... (default: this member only)'),
   'initial-cluster-token': text(
     'etcd-cluster',
-    'name that keeps clusters apart that have the same members; the same on all members',
+    'token that distinguishes clusters with the same member list; must be the same on all members',
   ),
-  'initial-advertise-peer-urls': urls([DEFAULT_PEER_URL], 'URLs under which the other members reach this one'),
-  'skip-hash-check': flag(false, 'restore a file without a hash, such as member/snap/db of a stopped etcd'),
+  'initial-advertise-peer-urls': urls([DEFAULT_PEER_URL], 'peer URLs to advertise to the other members'),
+  'skip-hash-check': flag(
+    false,
+    'restore a file that has no integrity hash, such as member/snap/db from an etcd data directory',
+  ),
   'bump-revision': whole(
     0,
     0,
     Number.MAX_SAFE_INTEGER / 2,
-    'number added to the revision, so that clients never see one again that they already know (needs --mark-compacted)',
+    'amount to add to the revision so that clients never see a revision reused (requires --mark-compacted)',
   ),
-  'mark-compacted': flag(false, 'treat all revisions before the increased one as compacted (needs --bump-revision)'),
+  'mark-compacted': flag(
+    false,
+    'mark all revisions before the bumped revision as compacted (requires --bump-revision)',
+  ),
   until: text(
     '',
-    'with a backup folder: restore the state at this time, such as 2026-01-31T12:00:00Z (default: the newest)',
+    'point in time to restore from a backup directory, such as 2026-01-31T12:00:00Z (default: the latest)',
   ),
   'initial-memory-map-size': whole(
     0,
@@ -50,16 +59,16 @@ const restoreFlags = {
 const help = `usage: roster snapshot status FILE [flags]
        roster snapshot restore FILE [flags]
 
-FILE is a snapshot of Roster or of etcd 3.4 and later.
+FILE is a snapshot from Roster or from etcd 3.4 or later.
 
-status: checks the file and prints its hash, revision, number of rows, size and
-storage version, as etcdctl does. FILE can also be a folder of rosterctl backup,
-whose newest good snapshot is checked.
+status: verifies the file and prints its hash, revision, row count, size, and
+storage version, as etcdctl does. If FILE is a directory created by rosterctl
+backup, verifies the latest valid snapshot in it.
 ${describeFlags(statusFlags)}
 
-restore: creates the data directory of one member of a new cluster. Restore
+restore: creates the data directory for one member of a new cluster. Restore
 every member from the same file with the same --initial-cluster, then start them
-all. FILE can also be a folder of rosterctl backup.
+all. FILE can also be a directory created by rosterctl backup.
 ${describeFlags(restoreFlags)}
 `;
 
@@ -85,7 +94,7 @@ async function status(args: readonly string[], onNote: (line: string) => void): 
   const { values } = parseFlags(statusFlags, long, {});
   const source = await backupSource(file, Number.POSITIVE_INFINITY);
   for (const note of source?.notes ?? []) onNote(note);
-  if (source !== undefined) onNote(`the newest good snapshot is ${source.file}`);
+  if (source !== undefined) onNote(`the latest valid snapshot is ${source.file}`);
   const found = await snapshotStatus(source?.file ?? file);
   return `${statusLines(found, values['write-out']).join('\n')}\n`;
 }
@@ -97,7 +106,7 @@ async function restore(
   const { file, flags } = split(restoreFlags, args, 'restore');
   const { values } = parseFlags(restoreFlags, flags, {});
   if (values['bump-revision'] > 0 !== values['mark-compacted']) {
-    throw new UsageError('--bump-revision and --mark-compacted must be given together');
+    throw new UsageError('--bump-revision and --mark-compacted must be set together');
   }
   const advertised = values['initial-advertise-peer-urls'];
   const initialCluster = values['initial-cluster'] || advertised.map((url) => `${values.name}=${url}`).join(',');
@@ -129,10 +138,13 @@ async function restore(
 async function sourceOf(path: string, until: string): Promise<BackupSource> {
   const untilMs = until === '' ? Number.POSITIVE_INFINITY : Date.parse(until);
   if (Number.isNaN(untilMs))
-    throw new UsageError(`--until ${JSON.stringify(until)} is no time: write 2026-01-31T12:00:00Z`);
+    throw new UsageError(
+      `--until ${JSON.stringify(until)} is not a valid time; use a format such as 2026-01-31T12:00:00Z`,
+    );
   const source = await backupSource(path, untilMs);
   if (source !== undefined) return source;
-  if (until !== '') throw new UsageError(`--until needs a folder of rosterctl backup: ${path} is a file`);
+  if (until !== '')
+    throw new UsageError(`--until requires a directory created by rosterctl backup, but ${path} is a file`);
   return { file: path, notes: [] };
 }
 

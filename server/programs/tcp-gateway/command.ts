@@ -18,8 +18,8 @@ import { type Proof, type RemoteAddress, Remotes } from './remotes.ts';
 
 const help = `usage: roster gateway start [flags]
 
-Forwards TCP connections to the members of a cluster in turn, and skips members
-that cannot be reached. TLS passes through unchanged.
+Forwards TCP connections to cluster members in round-robin order, skipping
+unreachable members. TLS traffic passes through unchanged.
 
 ${VALUES_HELP}
 ${describeFlags(gatewayFlags)}
@@ -64,7 +64,7 @@ export async function startGateway(flags: GatewayFlags, log: Logger): Promise<Ga
 async function endpointsOf(flags: GatewayFlags): Promise<RemoteAddress[]> {
   const domain = flags['discovery-srv'];
   if (domain === '') {
-    if (flags.endpoints.length === 0) throw new UsageError('--endpoints must name at least one member');
+    if (flags.endpoints.length === 0) throw new UsageError('--endpoints must list at least one member');
     return flags.endpoints.map((endpoint) => {
       return { ...endpointOf(endpoint), priority: 0, weight: 0 };
     });
@@ -73,7 +73,7 @@ async function endpointsOf(flags: GatewayFlags): Promise<RemoteAddress[]> {
   const found = await endpointsBySrv(dns, { domain, serviceName: flags['discovery-srv-name'] });
   const usable = found.filter(({ url }) => flags['insecure-discovery'] || url.startsWith('https:'));
   if (usable.length === 0) {
-    const text = `the SRV records of ${domain} name ${found.map(({ url }) => url).join(', ')}, which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
+    const text = `the SRV records for ${domain} list ${found.map(({ url }) => url).join(', ')}, which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
   }
   return usable.map(({ url, priority, weight }) => ({ ...endpointOf(url), priority, weight }));
@@ -107,7 +107,7 @@ async function rejectOwnAddress(dns: Dns, listen: HostPort, endpoint: HostPort):
   const own = /^(?:|0\.0\.0\.0|::)$/.test(listen.host) ? localAddresses() : await dns.addresses(listen.host);
   const theirs = await dns.addresses(endpoint.host);
   if (!theirs.some((address) => own.includes(address))) return;
-  throw new UsageError(`--endpoints: ${endpoint.host}:${endpoint.port} is the address of the gateway itself`);
+  throw new UsageError(`--endpoints: ${endpoint.host}:${endpoint.port} is the gateway's own address`);
 }
 
 function localAddresses(): string[] {

@@ -8,27 +8,23 @@ import { srvFlags } from '../../config/discovery-flags.ts';
 const { 'discovery-srv': srv, 'discovery-srv-name': srvName, 'discovery-dns-servers': dnsServers } = srvFlags;
 
 export const gatewayFlags = {
-  'listen-addr': text('127.0.0.1:23790', 'address on which clients connect, as host:port'),
-  endpoints: { ...list('members of the cluster, as host:port or URL'), initial: ['127.0.0.1:2379'] },
-  'discovery-srv': { ...srv, help: 'DNS domain whose SRV records list the endpoints, instead of --endpoints' },
-  'discovery-srv-name': { ...srvName, help: 'suffix of the service name in these records: _etcd-client-NAME._tcp' },
+  'listen-addr': text('127.0.0.1:23790', 'address to listen on, as host:port'),
+  endpoints: { ...list('cluster endpoints, as host:port or URL'), initial: ['127.0.0.1:2379'] },
+  'discovery-srv': { ...srv, help: 'DNS domain to query for SRV records of the endpoints; overrides --endpoints' },
+  'discovery-srv-name': { ...srvName, help: 'suffix for the SRV service name, as in _etcd-client-NAME._tcp' },
   'discovery-dns-servers': dnsServers,
   'insecure-discovery': flag(
     false,
-    'use endpoints from SRV records without verifying their certificates, and those without TLS',
+    'accept endpoints from SRV records without verifying their certificates, including endpoints without TLS',
   ),
   'trusted-ca-file': text(
     '',
-    'CA certificates that verify the endpoints (PEM file); endpoints without such a certificate are not used',
+    'CA certificates used to verify the endpoints (PEM file); endpoints that fail verification are skipped',
   ),
   'retry-delay': duration(60_000, 1, 'interval between attempts to reach an unavailable endpoint'),
   'max-connections': whole(10_000, 1, 1_000_000, 'maximum number of concurrent client connections'),
-  'log-level': choice(
-    'info',
-    ['debug', 'info', 'warn', 'error', 'panic', 'fatal'],
-    'minimum severity of the messages that are logged',
-  ),
-  'log-format': choice('json', ['json', 'console'], "'json', or 'console' for human-readable lines"),
+  'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),
+  'log-format': choice('json', ['json', 'console'], "log format: 'json', or 'console' for human-readable output"),
 } satisfies FlagTable;
 
 export type GatewayFlags = FlagValues<typeof gatewayFlags>;

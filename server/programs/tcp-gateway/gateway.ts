@@ -101,7 +101,7 @@ export class Gateway {
     this.#refused++;
     if (performance.now() - this.#refusedLoggedMs < REFUSALS_INTERVAL_MS) return;
     const fields = { 'max-connections': this.#options.connectionsMax, refused: this.#refused };
-    this.#options.log.warn(fields, 'refused connections: connection limit reached');
+    this.#options.log.warn(fields, 'rejected connections: connection limit reached');
     this.#refusedLoggedMs = performance.now();
     this.#refused = 0;
   }
@@ -112,7 +112,7 @@ function dial({ host, port }: Remote): Promise<Socket | Error> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, allowHalfOpen: true, noDelay: true });
     const timer = setTimeout(
-      () => socket.destroy(new Error(`no connection within ${DIAL_TIMEOUT_MS} ms`)),
+      () => socket.destroy(new Error(`connection timed out after ${DIAL_TIMEOUT_MS} ms`)),
       DIAL_TIMEOUT_MS,
     );
     const failed = (error: Error) => {

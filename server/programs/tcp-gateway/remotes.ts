@@ -101,7 +101,7 @@ export class Remotes {
         resolve(error);
         socket.destroy();
       };
-      socket.setTimeout(DIAL_TIMEOUT_MS, () => settle(new Error(`no connection within ${DIAL_TIMEOUT_MS} ms`)));
+      socket.setTimeout(DIAL_TIMEOUT_MS, () => settle(new Error(`connection timed out after ${DIAL_TIMEOUT_MS} ms`)));
       socket.once(proof === undefined ? 'connect' : 'secureConnect', () => settle());
       socket.on('error', settle);
     });

@@ -56,7 +56,7 @@ describe.skipIf(!installed)('failover', () => {
       failed += handover.failed;
       expect(handover.acknowledged).toBeGreaterThan(10);
       // A leader sends heartbeats until it exits, so it learns of a successor only through a transfer.
-      expect(handover.log).toMatch(kind === 'roster' ? /a leader is known/ : /finished leadership transfer/);
+      expect(handover.log).toMatch(kind === 'roster' ? /following leader/ : /finished leadership transfer/);
     }
     tell(`longest gap of a writer around SIGTERM of the leader (${failed} writes failed)`, gaps);
     tell('longest silence of all writers together', silences);

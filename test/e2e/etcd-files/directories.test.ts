@@ -133,12 +133,12 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     });
     const before = contentOf(log);
     await expect(takeOver(options(log))).rejects.toThrow(
-      /^etcd's log is damaged: .*\.wal: the checksum of the record at/,
+      /^the etcd log is damaged: .*\.wal: checksum mismatch in the record at/,
     );
     expect(contentOf(log)).toEqual(before);
     const database = changed(join('member', 'snap', 'db'), (bytes) => bytes.subarray(0, 8192));
     await expect(takeOver(options(database))).rejects.toThrow(
-      /^etcd's database is damaged: .*\/db: it is truncated: it has 8192 of \d+ bytes/,
+      /^the etcd database is damaged: .*\/db: the file is truncated: found 8192 of \d+ bytes/,
     );
   });
 

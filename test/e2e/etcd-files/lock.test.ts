@@ -32,7 +32,7 @@ describe.skipIf(binary === undefined)('the check for a running etcd', () => {
     remove();
     await expect(convert()).rejects.toThrow('etcd is still running on');
     await etcd.kill();
-    expect(await convert()).toContain('The member can be started');
+    expect(await convert()).toContain('Start the member with');
   });
 
   it('fails closed without both', async () => {

@@ -152,7 +152,7 @@ describe.skipIf(binary === undefined)('replaying v3 requests', () => {
     const txn = { success: [{ request_txn: { success: [{ request_put: { key: btoa('k') } }] } }] };
     const { ok } = await v3(server.endpoint, 'kv/txn', txn, ann);
     await expect(convert(server)).rejects.toThrow(/checks permissions in nested transactions.*--etcd-version/);
-    await expect(convert(server, '--etcd-version', '3.9.0')).rejects.toThrow('--etcd-version names etcd 3.9, but');
+    await expect(convert(server, '--etcd-version', '3.9.0')).rejects.toThrow('--etcd-version specifies etcd 3.9, but');
     const patched = server.version.replace(/\d+$/, '99');
     expect(await convert(server, '--etcd-version', patched, '--dry-run')).toMatch(/^keys +0 v3/m);
     expect(await convert(server, '--etcd-version', server.version)).toMatch(ok ? /^keys +1 v3/m : /^keys +0 v3/m);
@@ -183,7 +183,7 @@ describe.skipIf(binary === undefined)('replaying v3 requests', () => {
   it('stops at a request that only etcd accepts', async () => {
     const server = await etcd();
     expect((await v3(server.endpoint, 'auth/role/add', { name: 'r'.repeat(1025) })).ok).toBe(true);
-    await expect(convert(server)).rejects.toThrow(/longer than 1024 bytes|Roster supports 1024/);
+    await expect(convert(server)).rejects.toThrow(/longer than 1024 bytes|the limit is 1024/);
   });
 
   it('stops at a permission that would grant more than in etcd', async (context) => {
