@@ -41,7 +41,7 @@ export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   instance?: string;
   /** What those can be chosen by besides their names, such as `{ zone: 'a' }`. */
   labels?: Readonly<Record<string, string>>;
-  /** File with the keys that open sealed texts; see `rosterctl config seal`. Without it, they stay as they are. */
+  /** Key file for encrypted values; see `rosterctl config encrypt`. Without it, those values stay encrypted. */
   secretKeyFile?: string;
 }
 

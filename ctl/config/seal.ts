@@ -1,4 +1,4 @@
-/** config seal: texts that only programs with a key file can read. It needs no store. */
+/** config encrypt and config decrypt: values that only applications with a key file can read. They need no store. */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
 import { isSealed } from '../../model/config/sealed-text.ts';
@@ -16,70 +16,105 @@ interface SealFlags {
   renew?: boolean;
 }
 
-export function addSealCommand(config: Command, context: Context): void {
-  config
-    .command('seal')
-    .description('Seals a secret for programs that have the key file')
-    .option('--secret-key-file <file>', 'the file with the keys')
-    .option('--new-key <name>', 'add a new key to the file, which seals from then on')
-    .option('--open', 'open all sealed texts in the input')
-    .option('--renew', 'seal all sealed texts in the input again, with the newest key')
-    .addHelpText(
-      'after',
-      `
-Reads the secret from standard input, or asks for it. The store, its console and
-its backups only have the sealed text. Programs open it with the option
-secretKeyFile of client.config, and roster confd with --secret-key-file.
+const KEY_FILE = ['--secret-key-file <file>', 'path to the key file (required)'] as const;
+const NEW_KEY = [
+  '--new-key <name>',
+  'add a key to the key file, creating the file if needed; new values are encrypted with this key',
+] as const;
+const RENEW = ['--renew', 're-encrypt every encrypted value in the input with the newest key'] as const;
+
+const ENCRYPT_HELP = `
+Reads the secret from standard input, or prompts for it on a terminal. The
+store, the console and backups only ever see the encrypted value. To decrypt it,
+applications pass the secretKeyFile option to client.config, and the renderer
+(roster confd) uses --secret-key-file.
+
+Alias: config seal (with --open, it is the same as config decrypt).
 
 Examples:
-  $ rosterctl config seal --secret-key-file team.key --new-key k1
-  $ sealed=$(rosterctl config seal --secret-key-file team.key) &&
-      rosterctl config publish /config/web/ password="$sealed" -m "For db1"`,
-    )
-    .action(async (flags: SealFlags) => {
-      const { secretKeyFile: file, newKey, open, renew } = flags;
-      if (file === undefined) throw new CommandError('config seal needs --secret-key-file', Exit.BAD_ARGUMENTS);
-      if ([newKey, open, renew].filter((flag) => flag !== undefined).length > 1) {
-        throw new CommandError('give only one of --new-key, --open and --renew', Exit.BAD_ARGUMENTS);
-      }
-      if (newKey !== undefined) {
-        await addSecretKey(file, newKey);
-        context.print(`Wrote ${file}. Copy it to the machines that may read secrets,\nand never into the store.`);
-        return;
-      }
-      const keys = await readSecretKeys(file);
-      const seals = open === undefined && renew === undefined;
-      const input = await secretFrom(context.io, seals ? 'Text to seal: ' : 'Sealed text: ');
-      if (seals) {
-        context.print(keys.seal(secretOf(input)));
-        return;
-      }
-      if (!isSealed(input)) throw new CommandError('there is no sealed text in the input', Exit.ERROR);
-      const output = open === true ? keys.open(input) : keys.renew(input);
-      if (open === true && output === input) {
-        throw new CommandError(`to open {cipher} texts, add a line "cipher PASSWORD" to ${file}`, Exit.ERROR);
-      }
-      context.io.stdout.write(output);
-    });
+  $ rosterctl config encrypt --secret-key-file team.key --new-key k1
+  $ value=$(rosterctl config encrypt --secret-key-file team.key) &&
+      rosterctl config publish /config/web/ password="$value" -m "Set password"`;
+
+const DECRYPT_HELP = `
+Reads standard input, or prompts for a value on a terminal. Prints the input
+with every encrypted value replaced by its plaintext.
+
+Example:
+  $ rosterctl get /config/web/password --print-value-only |
+      rosterctl config decrypt --secret-key-file team.key`;
+
+export function addSealCommand(config: Command, context: Context): void {
+  config
+    .command('encrypt')
+    .description('Encrypts a secret with a key file')
+    .option(...KEY_FILE)
+    .option(...NEW_KEY)
+    .option(...RENEW)
+    .addHelpText('after', ENCRYPT_HELP)
+    .action((flags: SealFlags) => run(context, flags));
+  config
+    .command('decrypt')
+    .description('Decrypts encrypted values with a key file')
+    .option(...KEY_FILE)
+    .addHelpText('after', DECRYPT_HELP)
+    .action((flags: SealFlags) => run(context, { ...flags, open: true }));
+  // A command of its own rather than a commander alias, because only this name accepts --open.
+  config
+    .command('seal', { hidden: true })
+    .description('Alias for config encrypt and config decrypt')
+    .option(...KEY_FILE)
+    .option(...NEW_KEY)
+    .option('--open', 'decrypt the input, like config decrypt')
+    .option(...RENEW)
+    .action((flags: SealFlags) => run(context, flags));
+}
+
+async function run(context: Context, { secretKeyFile: file, newKey, open, renew }: SealFlags): Promise<void> {
+  if (file === undefined) throw new CommandError('--secret-key-file is required', Exit.BAD_ARGUMENTS);
+  const modes = Object.entries({ '--new-key': newKey, '--open': open, '--renew': renew })
+    .filter(([, value]) => value !== undefined)
+    .map(([flag]) => flag);
+  if (modes.length > 1) throw new CommandError(`${modes.join(' and ')} cannot be used together`, Exit.BAD_ARGUMENTS);
+  if (newKey !== undefined) {
+    await addSecretKey(file, newKey);
+    context.print(`Wrote ${file}. Copy it to each host that needs to decrypt secrets.\nNever put it in the store.`);
+    return;
+  }
+  const keys = await readSecretKeys(file);
+  const encrypts = modes.length === 0;
+  const input = await secretFrom(context.io, encrypts ? 'Secret to encrypt: ' : 'Encrypted value: ');
+  if (encrypts) {
+    context.print(keys.seal(secretOf(input)));
+    return;
+  }
+  if (!isSealed(input)) throw new CommandError('the input contains no encrypted values', Exit.ERROR);
+  const output = open === true ? keys.open(input) : keys.renew(input);
+  if (open === true && output === input) {
+    throw new CommandError(`to decrypt {cipher} values, add a line "cipher PASSWORD" to ${file}`, Exit.ERROR);
+  }
+  context.io.stdout.write(output);
 }
 
 async function secretFrom(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await askSecret(io, question)}\n`;
   const input = await readLimited(io.stdin, INPUT_BYTES_MAX);
-  if (input === undefined) throw new CommandError('the input has more than 8 MiB', Exit.BAD_ARGUMENTS);
+  if (input === undefined) throw new CommandError('the input exceeds the limit of 8 MiB', Exit.BAD_ARGUMENTS);
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(input);
   } catch {
-    throw new CommandError('the input is not UTF-8 text', Exit.BAD_ARGUMENTS);
+    throw new CommandError('the input is not valid UTF-8', Exit.BAD_ARGUMENTS);
   }
 }
 
 function secretOf(input: string): string {
   const secret = withoutLineEnd(input);
   // Most likely a variable that is not set.
-  if (secret === '') throw new CommandError('there is nothing to seal: the input is empty', Exit.ERROR);
+  if (secret === '') throw new CommandError('nothing to encrypt: the input is empty', Exit.ERROR);
   // Readers open a text once, and would take the inner one for the secret.
-  if (isSealed(secret)) throw new CommandError('the input is sealed already: use --renew or --open', Exit.ERROR);
+  if (isSealed(secret)) {
+    throw new CommandError('the input is already encrypted; use config encrypt --renew or config decrypt', Exit.ERROR);
+  }
   return secret;
 }
 

@@ -208,9 +208,9 @@ describe('rosterctl config seal', () => {
       stderr: expect.stringContaining('already has'),
     });
     expect(await seal('\n')).toMatchObject({ code: 1, stderr: expect.stringContaining('the input is empty') });
-    expect((await seal((await seal('once')).stdout)).stderr).toContain('sealed already');
+    expect((await seal((await seal('once')).stdout)).stderr).toContain('already encrypted');
     expect((await seal(SPRING.value, '--open')).stderr).toContain('add a line "cipher PASSWORD"');
-    expect(await seal('plain\n', '--open')).toMatchObject({ code: 1, stderr: expect.stringContaining('no sealed') });
+    expect(await seal('plain\n', '--open')).toMatchObject({ code: 1, stderr: expect.stringContaining('no encrypted') });
     expect((await rosterctl(['config', 'seal'])).code).toBe(128);
     await chmod(file, 0o644);
     const open = await seal('x');
