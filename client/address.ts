@@ -31,7 +31,7 @@ export function parseEndpoint(name: string, tls: boolean): Address {
   if (match === null || port > 65_535) {
     throw otherError(
       GrpcStatus.INVALID_ARGUMENT,
-      `endpoint "${name}" is neither host:port nor an http://, https:// or unix:// URL`,
+      `invalid endpoint "${name}": expected host:port or an http://, https:// or unix:// URL`,
     );
   }
   const host = match[2]!;

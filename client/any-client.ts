@@ -5,7 +5,7 @@ import { wrong } from './call-options.ts';
 /** The byte-level client. */
 export function etcdOf(client: AnyClient): EtcdClient {
   const etcd = typeof client === 'object' && client !== null && 'etcd' in client ? client.etcd : client;
-  if (typeof etcd?.txn !== 'function') throw wrong('client', 'one that connect() has made', client);
+  if (typeof etcd?.txn !== 'function') throw wrong('client', 'a client returned by connect()', client);
   return etcd;
 }
 

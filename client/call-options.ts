@@ -24,7 +24,7 @@ export const checkCallNames = namesCheck<CallTarget>(CALL_NAMES);
 /** Throws INVALID_ARGUMENT with the name of the wrong option. */
 export function checkCall({ signal, timeoutMs }: CallOptions = {}): void {
   if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
-    const hint = (signal as unknown) instanceof AbortController ? ': pass its .signal' : '';
+    const hint = (signal as unknown) instanceof AbortController ? '; pass its .signal property' : '';
     throw wrong('signal', 'an AbortSignal', signal, hint);
   }
   if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))) {
@@ -39,10 +39,15 @@ export function wrong(name: string, wanted: string, got: unknown, hint = ''): Ro
   return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} must be ${wanted}, not ${String(told)}${hint}`);
 }
 
+/** The error for two options that exclude each other. */
+export function conflicting(name: string, other: string): RosterError {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} and ${other} cannot be used together`);
+}
+
 /** Throws unless `name` can be a part of a key. */
 export function checkName(what: string, name: unknown): void {
   if (typeof name !== 'string' || name === '' || /[/\p{Cc}]/u.test(name)) {
-    throw wrong(what, 'a name without "/" and control characters', name);
+    throw wrong(what, 'a non-empty string without "/" or control characters', name);
   }
 }
 

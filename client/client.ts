@@ -164,7 +164,7 @@ export class Client extends KeyCalls {
     onSend?: () => void,
   ): Promise<LeaseGrantResponse> {
     if (!Number.isSafeInteger(ttlSeconds)) {
-      throw otherError(GrpcStatus.INVALID_ARGUMENT, `a TTL is a whole number of seconds, not ${ttlSeconds}`);
+      throw otherError(GrpcStatus.INVALID_ARGUMENT, `the TTL must be a whole number of seconds, not ${ttlSeconds}`);
     }
     return this.#call(rpcs.leaseGrant, { TTL: BigInt(ttlSeconds), ID: options?.id ?? 0n }, options, onSend);
   }
@@ -348,7 +348,9 @@ async function keepAliveOn(
     return await new Promise<LeaseKeepAliveResponse>((resolve, reject) => {
       stream.on('data', resolve);
       stream.on('error', (error: Error) => reject(signal?.aborted ? cancelled(signal) : endpoint.errorOf(error)));
-      stream.on('end', () => reject(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the stream ended`)));
+      stream.on('end', () =>
+        reject(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the server closed the stream`)),
+      );
       stream.write({ ID: id });
     });
   } finally {

@@ -19,12 +19,12 @@ const SETTINGS_FRAME = 4;
 /** clientAuth and anyExtendedKeyUsage (RFC 5280, 4.2.1.12). */
 const FOR_CLIENTS: ReadonlySet<string> = new Set(['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']);
 
-export const SPEAKS_TLS = 'the server speaks TLS on this port, and was asked without';
-export const SPEAKS_NO_TLS = 'the server does not speak TLS on this port';
-export const WANTS_CERTIFICATE = 'the server demands a client certificate';
-export const REFUSES_CERTIFICATE = 'the server refuses the client certificate';
-export const UNTRUSTED_SERVER = "the server's certificate is not trusted";
-export const OTHER_NAME = "the server's certificate is for another name";
+export const SPEAKS_TLS = 'the server expects TLS on this port, but the client connected without TLS';
+export const SPEAKS_NO_TLS = 'the server does not use TLS on this port';
+export const WANTS_CERTIFICATE = 'the server requires a client certificate';
+export const REFUSES_CERTIFICATE = 'the server rejected the client certificate';
+export const UNTRUSTED_SERVER = 'the server certificate is not trusted';
+export const OTHER_NAME = 'the server certificate does not match the host';
 
 interface Outcome {
   /** Whether the TCP connection and the TLS handshake, if any, are complete. */
@@ -44,17 +44,19 @@ export async function whyNotConnected(address: Address, options: TlsOptions, dea
 
 async function withoutTls(address: Address, left: () => number): Promise<string> {
   const { connected, answer, error, timedOut } = await greet(net.connect(socketAddress(address)), 'connect', left());
-  if (timedOut) return 'no answer';
+  if (timedOut) return 'no response';
   if (answer.length === 0) {
-    if (!connected) return error?.message ?? 'the server closes the connection';
+    if (!connected) return error?.message ?? 'the server closed the connection';
     // Closed without an error: some servers do that when a client does not start the TLS handshake.
     const secure = tls.connect({ ...socketAddress(address), rejectUnauthorized: false, ALPNProtocols: ['h2'] });
     const shaken = await greet(secure, 'secureConnect', left());
     const isTls = shaken.connected || /SSL alert/.test(shaken.error?.message ?? '');
-    return isTls ? SPEAKS_TLS : 'the server closes the connection';
+    return isTls ? SPEAKS_TLS : 'the server closed the connection';
   }
   if (answer[0] === TLS_ALERT || /HTTP request to an HTTPS server/i.test(answer.toString('latin1'))) return SPEAKS_TLS;
-  return isHttp2(answer) ? 'it answers again' : 'the server speaks no HTTP/2 on this port';
+  return isHttp2(answer)
+    ? 'the connection failed, but the server is now responding'
+    : 'the server does not support HTTP/2 on this port';
 }
 
 async function withTls(address: Address, options: TlsOptions, left: () => number): Promise<string> {
@@ -64,8 +66,11 @@ async function withTls(address: Address, options: TlsOptions, left: () => number
     ALPNProtocols: ['h2'],
   });
   const { connected, answer, error, timedOut } = await greet(socket, 'secureConnect', left());
-  if (answer.length > 0) return isHttp2(answer) ? 'it answers again' : 'the server speaks no HTTP/2 on this port';
-  if (timedOut) return 'no answer';
+  if (answer.length > 0)
+    return isHttp2(answer)
+      ? 'the connection failed, but the server is now responding'
+      : 'the server does not support HTTP/2 on this port';
+  if (timedOut) return 'no response';
   const { code = '', message = '' } = error ?? {};
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
     return `${OTHER_NAME}: ${(error as { reason?: string }).reason ?? message}`.replace(/[ :.]+$/, '');
@@ -74,14 +79,14 @@ async function withTls(address: Address, options: TlsOptions, left: () => number
   // In TLS 1.3, the server checks the client's certificate after the client has finished its handshake.
   if (connected || /certificate|unknown ca/.test(alert ?? '')) return refusal(pemOptions(options), alert);
   if (/SSL routines.*(?:wrong version number|packet length|unexpected message)/.test(message)) return SPEAKS_NO_TLS;
-  if (alert !== undefined) return `the server ends the TLS handshake: ${alert}`;
+  if (alert !== undefined) return `the server aborted the TLS handshake: ${alert}`;
   if (/^(?:CERT_|DEPTH_|SELF_|UNABLE_|INVALID_CA|PATH_|CRL_|ERR_TLS_)/.test(code)) {
     return `${UNTRUSTED_SERVER}: ${message}`;
   }
   if (error !== undefined && !/disconnected before secure|ECONNRESET/.test(message)) return firstLine(message);
   // Closed without an error: some servers without TLS do that when a client starts a handshake.
   const plain = await greet(net.connect(socketAddress(address)), 'connect', left());
-  return isHttp2(plain.answer) ? SPEAKS_NO_TLS : 'the server closes the connection during the TLS handshake';
+  return isHttp2(plain.answer) ? SPEAKS_NO_TLS : 'the server closed the connection during the TLS handshake';
 }
 
 function refusal({ cert }: TlsOptions, alert: string | undefined): string {
@@ -89,9 +94,9 @@ function refusal({ cert }: TlsOptions, alert: string | undefined): string {
   try {
     const { validTo, validFrom, subject, issuer, keyUsage } = new X509Certificate(Buffer.from(cert as string));
     if (Date.parse(validTo) < Date.now()) return `${REFUSES_CERTIFICATE}: it expired on ${validTo}`;
-    if (Date.parse(validFrom) > Date.now()) return `${REFUSES_CERTIFICATE}: it is valid from ${validFrom} only`;
+    if (Date.parse(validFrom) > Date.now()) return `${REFUSES_CERTIFICATE}: it is not valid until ${validFrom}`;
     if (keyUsage !== undefined && !keyUsage.some((purpose) => FOR_CLIENTS.has(purpose))) {
-      return `${REFUSES_CERTIFICATE}: its extended key usage is not for clients`;
+      return `${REFUSES_CERTIFICATE}: its extended key usage does not allow client authentication`;
     }
     const names = `${oneLine(subject)}, issued by ${oneLine(issuer)}`;
     return `${REFUSES_CERTIFICATE} (${names})${alert === undefined ? '' : `: ${alert}`}`;

@@ -10,7 +10,7 @@ const PATH_NAMES = ['ca', 'cert', 'key'];
 export function readTlsFiles(paths: files.TlsPaths, options: files.ReloadOptions = {}): Pem {
   // A misspelled `ca` would trust the system's CAs.
   if (typeof paths !== 'object' || paths === null || Object.keys(paths).some((name) => !PATH_NAMES.includes(name))) {
-    throw wrong('paths', 'an object with the paths ca, cert and key', paths);
+    throw wrong('paths', 'an object whose only properties are ca, cert and key', paths);
   }
   checkOptions('readTlsFiles', options);
   return files.readTlsFiles(paths, { onProblem: options.onProblem });

@@ -28,12 +28,12 @@ export class EndpointSet {
   ) {
     // Callers in JavaScript have no compiler that would tell them.
     if (!Array.isArray(names)) {
-      throw otherError(GrpcStatus.INVALID_ARGUMENT, "endpoints is a list, such as ['127.0.0.1:2379']");
+      throw otherError(GrpcStatus.INVALID_ARGUMENT, "endpoints must be an array, such as ['127.0.0.1:2379']");
     }
     if (names.length === 0 || names.length > ENDPOINTS_MAX) {
       throw otherError(
         GrpcStatus.INVALID_ARGUMENT,
-        `a client needs 1 to ${ENDPOINTS_MAX} endpoints, not ${names.length}`,
+        `a client requires between 1 and ${ENDPOINTS_MAX} endpoints, not ${names.length}`,
       );
     }
     this.login = new Login(identity);
@@ -46,7 +46,7 @@ export class EndpointSet {
     const known = this.#endpoints.find((endpoint) => endpoint.name === name) ?? this.#others.get(name);
     if (known !== undefined) return known;
     if (this.#others.size >= ENDPOINTS_MAX) {
-      throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client asks at most ${ENDPOINTS_MAX} other endpoints`);
+      throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client is limited to ${ENDPOINTS_MAX} additional endpoints`);
     }
     const endpoint = this.#make(name);
     this.#others.set(name, endpoint);

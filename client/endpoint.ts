@@ -188,5 +188,5 @@ export function wasUnhandled({ cause }: RosterError): boolean {
 
 /** The error of a call that was aborted by its AbortSignal. */
 export function cancelled(signal: AbortSignal): RosterError {
-  return otherError(GrpcStatus.CANCELLED, 'the call was cancelled', { cause: signal.reason });
+  return otherError(GrpcStatus.CANCELLED, 'the call was canceled', { cause: signal.reason });
 }

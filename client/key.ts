@@ -22,7 +22,7 @@ export function valueBytes(value: string | Uint8Array): Uint8Array {
 /** Callers in JavaScript have no compiler that would tell them. */
 function checked(bytes: Uint8Array, what: string): Uint8Array {
   if (ArrayBuffer.isView(bytes)) return bytes;
-  throw otherError(GrpcStatus.INVALID_ARGUMENT, `a ${what} is a string or a Uint8Array, not ${typeof bytes}`);
+  throw otherError(GrpcStatus.INVALID_ARGUMENT, `${what} must be a string or a Uint8Array, not ${typeof bytes}`);
 }
 
 /** The range of all keys with `prefix`; all keys for an empty prefix. */

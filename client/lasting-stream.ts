@@ -92,7 +92,9 @@ export class LastingStream<Req extends object, Res extends object> {
       const stream = endpoint.stream(this.#method, this.#options);
       const ended = new Promise<RosterError>((resolve) => {
         stream.on('error', (error: Error) => resolve(endpoint.errorOf(error)));
-        stream.on('end', () => resolve(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the stream ended`)));
+        stream.on('end', () =>
+          resolve(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the server closed the stream`)),
+        );
       });
       stream.on('data', (response: Res) => {
         if (this.#stream !== stream) return;

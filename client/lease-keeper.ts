@@ -122,7 +122,7 @@ export class LeaseKeeper {
   /** Throws RESOURCE_EXHAUSTED if no more leases can be renewed. Call it before granting one. */
   refuseWhenFull(): void {
     if (this.#leases.size < KEPT_LEASES_MAX) return;
-    throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client keeps at most ${KEPT_LEASES_MAX} leases`);
+    throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client can keep at most ${KEPT_LEASES_MAX} leases alive`);
   }
 
   /** Renews a lease that was granted in response to a request sent at `sentAt`. */

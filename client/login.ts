@@ -128,6 +128,6 @@ async function outcome(
 
 function slow(endpoint: Endpoint, started: number, cause?: RosterError): RosterError {
   const seconds = ((Date.now() - started) / 1_000).toFixed(1);
-  const text = `${endpoint.name}: the login was slow: no answer within ${seconds} s`;
+  const text = `${endpoint.name}: authentication timed out after ${seconds} s`;
   return otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause });
 }

@@ -51,5 +51,5 @@ export class SkippedKeys {
 /** The report of the client library, which has no log. */
 export const warnOfSkipped: SkipReport = ({ key, reason, count }) => {
   const others = count > 1 ? ` and ${count - 1} more` : '';
-  process.emitWarning(`skipped the invalid record ${JSON.stringify(key)} (${reason})${others}`, 'RosterWarning');
+  process.emitWarning(`skipped invalid record ${JSON.stringify(key)} (${reason})${others}`, 'RosterWarning');
 };

@@ -32,8 +32,7 @@ export async function limited<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const over = new AbortController();
-  const late = () =>
-    over.abort(otherError(GrpcStatus.DEADLINE_EXCEEDED, `no server has answered within ${timeoutMs} ms`));
+  const late = () => over.abort(otherError(GrpcStatus.DEADLINE_EXCEEDED, `no server responded within ${timeoutMs} ms`));
   const timer = timeoutMs === undefined ? undefined : setTimeout(late, timeoutMs);
   const forget = onAbort(signal, () => over.abort(signal!.reason));
   try {
@@ -47,5 +46,5 @@ export async function limited<T>(
 /** The error of a wait that `signal` has ended. */
 export function reasonOf(signal: AbortSignal): Error {
   const reason: unknown = signal.reason;
-  return reason instanceof Error ? reason : otherError(GrpcStatus.CANCELLED, 'the wait was given up');
+  return reason instanceof Error ? reason : otherError(GrpcStatus.CANCELLED, 'the wait was canceled');
 }

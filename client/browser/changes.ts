@@ -156,7 +156,7 @@ async function* messages(
 ): AsyncGenerator<Message, void> {
   const { WebSocket } = globalThis as unknown as { WebSocket?: SocketClass };
   if (WebSocket === undefined)
-    throw new StoreError('refused', 'watches need WebSocket: Node.js has it from version 22 on');
+    throw new StoreError('refused', 'watches require WebSocket support (Node.js 22 or later)');
   const socket = new WebSocket(url, token === undefined ? [] : ['Bearer', token]);
   const waiting: Message[] = [];
   let isOpen = true;

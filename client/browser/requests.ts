@@ -106,8 +106,8 @@ async function answered(url: string, init: RequestInit): Promise<Response> {
   try {
     return await fetch(url, init);
   } catch (cause) {
-    if (init.signal?.aborted) throw new StoreError('cancelled', 'the request was cancelled', { cause });
-    throw new StoreError('unreachable', `no answer from ${new URL(url).origin}`, { cause });
+    if (init.signal?.aborted) throw new StoreError('cancelled', 'the request was canceled', { cause });
+    throw new StoreError('unreachable', `no response from ${new URL(url).origin}`, { cause });
   }
 }
 

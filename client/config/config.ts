@@ -76,17 +76,17 @@ export class Config<T = ConfigTree> extends Live<T> {
     const folders = [prefixes].flat().map(folderOf);
     const layersMax = options.instance === undefined ? LAYERS_MAX : RELEASED_LAYERS_MAX;
     if (folders.length === 0 || folders.length > layersMax) {
-      throw otherError(GrpcStatus.INVALID_ARGUMENT, `a configuration has 1 to ${layersMax} prefixes`);
+      throw otherError(GrpcStatus.INVALID_ARGUMENT, `a configuration requires between 1 and ${layersMax} prefixes`);
     }
     if (options.schema !== undefined && typeof options.schema?.['~standard']?.validate !== 'function') {
-      throw wrong('schema', 'a Standard Schema, for example of zod', options.schema);
+      throw wrong('schema', 'a Standard Schema (for example, a Zod schema)', options.schema);
     }
     if (options.service !== undefined) checkName('service', options.service);
     if (
       options.secretKeyFile !== undefined &&
       (typeof options.secretKeyFile !== 'string' || options.secretKeyFile === '')
     ) {
-      throw wrong('secretKeyFile', 'the path of a file', options.secretKeyFile);
+      throw wrong('secretKeyFile', 'a file path', options.secretKeyFile);
     }
     const instance = instanceOf(options);
     super(folders, client.closed, options);
@@ -185,7 +185,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     const response = await this.#client.txn({ success }, { signal }).catch((error: unknown) => {
       if (this.#releases === undefined || !isRefused(error)) throw error;
       // A program that may only read its keys has them as before.
-      process.emitWarning(`the releases of this configuration cannot be read: ${error.message}`, 'RosterWarning');
+      process.emitWarning(`cannot read releases for this configuration: ${error.message}`, 'RosterWarning');
       this.#releases.close();
       this.#releases = undefined;
       return this.#client.txn({ success: success.slice(0, ranges.length) }, { signal });
@@ -215,7 +215,7 @@ function instanceOf({ instance, labels }: ConfigOptions<unknown>): Instance | un
   if (instance !== undefined) checkName('instance', instance);
   const isLabels = typeof labels === 'object' && labels !== null;
   if (labels !== undefined && !(isLabels && Object.values(labels).every((value) => typeof value === 'string'))) {
-    throw wrong('labels', 'an object of texts', labels);
+    throw wrong('labels', 'an object with string values', labels);
   }
   return instance === undefined ? undefined : { name: instance, labels: labels ?? {} };
 }

@@ -85,5 +85,5 @@ const asksForList = ({ message }: SchemaIssue): boolean => /\b(?:array|list|tupl
 function explainGap(issue: SchemaIssue, tree: Tree): SchemaIssue {
   const node = findNode(tree, readIssuePath(issue));
   if (!asksForList(issue) || !isDirectory(node) || node.size === 0 || readList(node) !== undefined) return issue;
-  return { path: issue.path, message: `${issue.message} (number the items of a list from 0, without gaps)` };
+  return { path: issue.path, message: `${issue.message} (list items must be numbered from 0 with no gaps)` };
 }

@@ -5,7 +5,7 @@ import type { Layer } from '../live/snapshot-file.ts';
 import { validateTree } from './list-inference.ts';
 import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 
-const HIDDEN = 'the reason is hidden, because it may quote a secret';
+const HIDDEN = 'the reason is hidden because it may contain a secret';
 
 /** Rejects with the keys that are invalid, or with the error that the schema throws. */
 export async function validate<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<T> {
@@ -13,7 +13,7 @@ export async function validate<T>(schema: StandardSchema<T>, layers: readonly La
   if (result.issues === undefined) return result.value;
   const reasons = result.issues.map((issue) => describeIssue(issue, layers));
   if (layers.every(({ values }) => Object.keys(values).length === 0)) {
-    reasons.unshift(`there are no keys below ${layers.map(({ prefix }) => prefix).join(' or ')}`);
+    reasons.unshift(`no keys found under ${layers.map(({ prefix }) => prefix).join(' or ')}`);
   }
   throw invalid(reasons);
 }
@@ -68,4 +68,4 @@ function storedKey(name: string, layers: readonly Layer[]): string | undefined {
 }
 
 const invalid = (reasons: readonly string[]): Error =>
-  otherError(GrpcStatus.FAILED_PRECONDITION, `the configuration is not valid: ${reasons.join('; ')}`);
+  otherError(GrpcStatus.FAILED_PRECONDITION, `invalid configuration: ${reasons.join('; ')}`);

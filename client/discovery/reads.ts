@@ -11,7 +11,7 @@ import type { KeepOptions } from '../presence/kept-keys.ts';
 export function checkReads(reads: unknown): void {
   const isList = Array.isArray(reads) && reads.length <= READS_MAX;
   if (isList && reads.every((key) => readKeyFault(key) === undefined)) return;
-  throw wrong('reads', `a list of up to ${READS_MAX} keys, or prefixes that end with "/"`, reads);
+  throw wrong('reads', `a list of up to ${READS_MAX} keys or prefixes (ending in "/")`, reads);
 }
 
 /**
@@ -31,7 +31,7 @@ export function keepReads(
   kept.on('problem', () => {});
   kept.start().catch((error: Error) => {
     if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return;
-    process.emitWarning(`the store does not tell which keys ${service} reads: ${error.message}`, 'RosterWarning');
+    process.emitWarning(`cannot report which keys ${service} reads: ${error.message}`, 'RosterWarning');
   });
   return kept;
 }

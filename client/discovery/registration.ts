@@ -86,7 +86,7 @@ export class Registration extends KeptKeys {
     checkRegister('register', options);
     const { port, address, protocol = 'tcp', layouts = Object.keys(DEFAULT_PREFIXES) } = options;
     checkName('name', name);
-    if (!Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port', 'a number from 1 to 65535', port);
+    if (!Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port', 'an integer from 1 to 65535', port);
     if (address !== undefined && !isInstanceAddress(address)) {
       throw wrong('address', 'an IP address without a zone', address);
     }
@@ -97,7 +97,7 @@ export class Registration extends KeptKeys {
     this.name = name;
     this.id = options.id ?? formatDefaultId(hostname(), name, port, protocol);
     checkName('id', this.id);
-    this.title = `the service ${name} (${this.id})`;
+    this.title = `service ${name} (${this.id})`;
     this.#options = options;
     this.#layouts = layouts.map(layoutOf);
     this.#details = detailsOf(options);
@@ -166,7 +166,7 @@ export class Registration extends KeptKeys {
 function ownAddress(): string {
   const [best] = hostAddresses();
   if (best !== undefined) return best.ip;
-  const text = 'this host has no address that other machines can reach; set the option address';
+  const text = 'this host has no address that other hosts can reach; set the address option';
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
@@ -179,7 +179,7 @@ function detailsOf(
   }
   if (attrs !== undefined && (typeof attrs !== 'object' || attrs === null)) throw wrong('attrs', 'an object', attrs);
   if (weight !== undefined && !(Number.isInteger(weight) && weight >= 0)) {
-    throw wrong('weight', 'a whole number from 0', weight);
+    throw wrong('weight', 'a non-negative integer', weight);
   }
   // The layouts have the weight as an attribute.
   const { weight: weightBefore } = before.attrs;
@@ -194,7 +194,7 @@ function detailsOf(
 function layoutOf(text: string): Layout {
   const [, name, prefix] = /^(address|json)(?::(.+))?$/.exec(text) ?? [];
   if (name === undefined)
-    throw wrong('layouts', 'a list of address and json, also with a prefix like "json:/catalog"', text);
+    throw wrong('layouts', 'a list of "address" or "json", each with an optional prefix as in "json:/catalog"', text);
   const layout = name as InstanceLayout;
   return [layout, normalizePrefix(prefix ?? DEFAULT_PREFIXES[layout])];
 }

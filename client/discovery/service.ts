@@ -60,7 +60,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   #expiry: NodeJS.Timeout | undefined;
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
-    if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'that of a service', name);
+    if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'a service name', name);
     checkResolve('resolve', options);
     const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)].flat();
     const prefixes = roots.map((root) => `${root.replace(/\/+$/, '')}/${name}/`);
@@ -88,7 +88,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
       ticket -= weight;
       return ticket < 0;
     });
-    if (chosen === undefined) throw otherError(GrpcStatus.UNAVAILABLE, `no instance of the service ${this.name} is up`);
+    if (chosen === undefined)
+      throw otherError(GrpcStatus.UNAVAILABLE, `service ${this.name} has no available instances`);
     return chosen;
   }
 

@@ -104,7 +104,7 @@ export class Call {
   }
 
   cancel(): void {
-    this.#abort(new GrpcError(GrpcStatus.CANCELLED, 'the call was cancelled'));
+    this.#abort(new GrpcError(GrpcStatus.CANCELLED, 'the call was canceled'));
   }
 
   #limit(deadline = Number.POSITIVE_INFINITY): NodeJS.Timeout | undefined {
@@ -112,7 +112,7 @@ export class Call {
     if (deadline - started > TIMER_MS_MAX) return undefined;
     return setTimeout(
       () => {
-        const text = `no answer within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
+        const text = `no response within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
         this.#abort(new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text));
       },
       Math.max(0, deadline - started),

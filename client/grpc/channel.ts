@@ -195,7 +195,7 @@ function opened<T>(open: () => T): T {
 
 function checkValue(name: string, value: string): void {
   if (/^[ -~]*$/.test(value)) return;
-  throw new GrpcError(GrpcStatus.INVALID_ARGUMENT, `the value of ${name} may contain printable ASCII characters only`);
+  throw new GrpcError(GrpcStatus.INVALID_ARGUMENT, `the value of ${name} must contain only printable ASCII characters`);
 }
 
 function timeoutHeader(deadline = Number.POSITIVE_INFINITY): { 'grpc-timeout'?: string } {

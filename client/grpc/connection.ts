@@ -47,10 +47,10 @@ export async function openConnection(place: Place, keepalive: Keepalive, signal:
       socket.destroy();
       reject(error);
     };
-    const closed = (): void => failed(new Error('the server closes the connection'));
+    const closed = (): void => failed(new Error('the server closed the connection'));
     session.on('error', failed);
     session.once('close', closed);
-    forget = onAbort(signal, () => failed(new Error('no answer')));
+    forget = onAbort(signal, () => failed(new Error('no response')));
     session.once('remoteSettings', () => {
       forget();
       session.off('close', closed);
@@ -131,7 +131,7 @@ export class Connection {
     const { timeMs, timeoutMs } = this.#keepalive;
     this.#pings ??= setInterval(() => {
       const silent = setTimeout(() => {
-        this.#lose(`no answer to a ping within ${timeoutMs / 1_000} s`);
+        this.#lose(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
         this.#session.destroy();
       }, timeoutMs).unref();
       const answered = (): void => {

@@ -50,12 +50,12 @@ export function statedOutcome(headers: IncomingHttpHeaders): Outcome | undefined
 export function foreignOutcome(headers: IncomingHttpHeaders): GrpcError | undefined {
   const httpStatus = Number(headers[':status']);
   if (httpStatus !== 200) {
-    const text = `the server answers with HTTP status ${httpStatus}`;
+    const text = `the server responded with HTTP status ${httpStatus}`;
     return new GrpcError(statusOfHttp[httpStatus] ?? GrpcStatus.UNKNOWN, text);
   }
-  const type = headers['content-type'] ?? 'nothing';
+  const type = headers['content-type'] ?? 'no content type';
   if (type.startsWith('application/grpc')) return undefined;
-  return new GrpcError(GrpcStatus.UNKNOWN, `the server answers with ${type} instead of gRPC`);
+  return new GrpcError(GrpcStatus.UNKNOWN, `the server responded with ${type} instead of gRPC`);
 }
 
 /** The outcome of a stream that the server has reset with `code`. */

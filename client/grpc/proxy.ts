@@ -66,7 +66,7 @@ export function connectThrough(proxy: Proxy, { host, port }: Target, signal: Abo
       signal,
     });
     const failed = (reason: string, cause?: unknown) =>
-      reject(new Error(`the proxy ${proxy.host}:${proxy.port} does not connect: ${reason}`, { cause }));
+      reject(new Error(`cannot connect through proxy ${proxy.host}:${proxy.port}: ${reason}`, { cause }));
     asked.once('error', (error) => failed(error.message, error));
     // A proxy that understands CONNECT never sends a usual response.
     asked.once('response', (response) => {

@@ -20,7 +20,7 @@ export class ResponseBudget {
   reserve(bytes: number): () => void {
     if (bytes <= SMALL_RESPONSE_BYTES) return () => {};
     if (this.#taken > 0 && this.#taken + bytes > this.#bytesMax) {
-      const text = 'too many large reads at the same time: wait a moment and try again, or read fewer keys at once';
+      const text = 'too many concurrent large reads; try again shortly, or read fewer keys at a time';
       throw new GrpcError(GrpcStatus.RESOURCE_EXHAUSTED, text);
     }
     this.#taken += bytes;

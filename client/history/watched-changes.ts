@@ -49,7 +49,7 @@ function positionOf(cursor: string): [main: number, sub: number] {
   if (cursor === '') return [Infinity, 0];
   const [, main, sub] = /^([1-9]\d{0,15})\.(\d{1,10})$/.exec(cursor) ?? [];
   if (main !== undefined) return [Number(main), Number(sub)];
-  throw otherError(GrpcStatus.INVALID_ARGUMENT, `invalid cursor "${cursor}": use that of an earlier answer`);
+  throw otherError(GrpcStatus.INVALID_ARGUMENT, `invalid cursor "${cursor}": use a cursor from a previous response`);
 }
 
 /** Oldest first. */

@@ -37,9 +37,10 @@ export class SnapshotFile {
     });
     if (text === undefined) return undefined;
     const snapshot = parsed(text);
-    if (snapshot?.format !== FORMAT) throw unusable(this.path, 'it is no snapshot of this version');
+    if (snapshot?.format !== FORMAT) throw unusable(this.path, 'unrecognized file format');
     const found = snapshot.layers.map(({ prefix }) => prefix);
-    if (!isDeepStrictEqual(found, prefixes)) throw unusable(this.path, `it is of other prefixes: ${found.join(', ')}`);
+    if (!isDeepStrictEqual(found, prefixes))
+      throw unusable(this.path, `it was saved for different prefixes: ${found.join(', ')}`);
     return snapshot;
   }
 

@@ -9,7 +9,7 @@ const CAUSES: Readonly<Record<StaleCause, string>> = {
   starting: 'the store has not been read yet',
   unreachable: 'the store is unreachable',
   'no-leader': 'the cluster has no leader',
-  rejected: 'the store rejects the requests',
+  rejected: 'the store is rejecting requests',
   lagging: 'it is falling behind the store',
   failed: 'an operation is failing',
 };

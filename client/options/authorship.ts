@@ -39,9 +39,9 @@ export function authorshipHeaders(of: Authorship, refuse: (text: string) => Erro
     if (text === undefined || text === '') continue;
     if (typeof text !== 'string') throw refuse(`${name} must be a string, not ${typeof text}`);
     const { header, bytesMax } = FIELDS[name];
-    if (CONTROL.test(text)) throw refuse(`${name} must be one line of text`);
+    if (CONTROL.test(text)) throw refuse(`${name} must be a single line of text`);
     const { length } = new TextEncoder().encode(text);
-    if (length > bytesMax) throw refuse(`${name} has ${length} bytes, and the limit is ${bytesMax}: shorten it`);
+    if (length > bytesMax) throw refuse(`${name} is too long: ${length} bytes (the limit is ${bytesMax})`);
     headers[header] = encodeURIComponent(text);
   }
   return headers;

@@ -38,7 +38,7 @@ export function optionCheck<Options extends object>(
       if (meant !== undefined && (names as Record<string, Effect>)[meant] !== 'call') {
         throw refuse(`${call} has no option ${JSON.stringify(name)}; use ${meant}`);
       }
-      const list = known.length === 0 ? 'it has none' : `it has ${known.join(', ')}`;
+      const list = known.length === 0 ? 'it accepts no options' : `valid options: ${known.join(', ')}`;
       warnOnce(`${call} ignores the unknown option ${JSON.stringify(name)}; ${meant ? `use ${meant}` : list}`);
     }
   };

@@ -16,7 +16,7 @@ export class KeptKey extends KeptKeys {
     checkKeep('keep', options);
     super(client, options);
     this.key = key;
-    this.title = `the key ${key}`;
+    this.title = `key ${key}`;
     this.#value = valueBytes(value);
   }
 

@@ -127,7 +127,8 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
       this.reconcile();
       await compared;
     }
-    if (this.#stop.signal.aborted) throw otherError(GrpcStatus.CANCELLED, `${this.title} is closed`);
+    if (this.#stop.signal.aborted)
+      throw otherError(GrpcStatus.CANCELLED, `the registration of ${this.title} is closed`);
     const problem = this.#problem;
     if (problem !== undefined && !(problem instanceof RosterError && problem.kind === 'unreachable')) throw problem;
   }
@@ -240,7 +241,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
 
   #fail(cause: Error): void {
     const previous = this.#problem;
-    const text = `the store does not list ${this.title}: ${cause.message}; trying again`;
+    const text = `cannot register ${this.title}: ${cause.message}; retrying`;
     this.#isPresent = false;
     this.#problem =
       cause instanceof RosterError
@@ -251,6 +252,6 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
 }
 
 function conflictError(key: string): Error {
-  const text = `another program has written ${key} and keeps it; give each of them an id of its own`;
+  const text = `${key} is held by another client; give each client a unique ID`;
   return otherError(GrpcStatus.ALREADY_EXISTS, text);
 }

@@ -24,7 +24,7 @@ export class Counter {
       async (memory) => {
         const next = (await this.#read(memory)) + amount;
         if (!Number.isSafeInteger(next)) {
-          throw otherError(GrpcStatus.OUT_OF_RANGE, `${this.#key} would be ${next}, which is no safe whole number`);
+          throw otherError(GrpcStatus.OUT_OF_RANGE, `${this.#key} would be ${next}, which is not a safe integer`);
         }
         memory.put(this.#key, String(next));
         return next;
@@ -42,7 +42,7 @@ export class Counter {
     if (/^-?\d+$/.test(text)) return Number(text);
     throw otherError(
       GrpcStatus.FAILED_PRECONDITION,
-      `${this.#key} is no counter: its value is ${JSON.stringify(text)}`,
+      `${this.#key} is not a counter: its value is ${JSON.stringify(text)}`,
     );
   }
 }

@@ -54,7 +54,7 @@ export async function atomically<T>(
     // The first few retries are immediate; under contention they are spread out.
     if (attempt > 3) await sleep(backoff.next(), signal);
   }
-  throw otherError(GrpcStatus.ABORTED, `what was read has changed in each of ${attemptsMax} attempts`);
+  throw otherError(GrpcStatus.ABORTED, `transaction conflicted with concurrent writes on all ${attemptsMax} attempts`);
 }
 
 class Attempt implements Memory {

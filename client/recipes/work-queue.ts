@@ -74,7 +74,7 @@ export class WorkQueue implements AsyncDisposable {
     checkPut('put', options);
     const { priority = PRIORITY_DEFAULT, ...call } = options;
     if (!Number.isInteger(priority) || priority < 0 || priority > PRIORITY_MAX) {
-      throw otherError(GrpcStatus.INVALID_ARGUMENT, `priority must be a whole number from 0 to 999, not ${priority}`);
+      throw otherError(GrpcStatus.INVALID_ARGUMENT, `priority must be an integer from 0 to 999, not ${priority}`);
     }
     const place = `${this.#items}${String(priority).padStart(PRIORITY_DIGITS, '0')}/`;
     return (await putLast(this.#client, place, value, call)).slice(this.#items.length);

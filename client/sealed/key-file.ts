@@ -19,9 +19,9 @@ export const KEY_FILE_POLL_MS = 1_000;
 const KEY_LINE = /^(?:[A-Za-z0-9-]{1,32} [\w-]{43}|cipher .+)$/m;
 
 const REASONS: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file',
-  EACCES: 'permission denied; make this user its owner, or set fsGroup in Kubernetes',
-  EISDIR: 'it is a folder',
+  ENOENT: 'no such file',
+  EACCES: 'permission denied; change the file owner to this user, or set fsGroup in Kubernetes',
+  EISDIR: 'it is a directory',
 };
 
 /**
@@ -54,7 +54,7 @@ async function readText(file: string): Promise<string> {
     reason = REASONS[code] ?? message;
   }
   const text = KEY_LINE.test(file)
-    ? 'expected the path of the key file, not its content'
+    ? 'expected the path to the key file, not its contents'
     : `cannot use the key file ${file}: ${reason}`;
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }

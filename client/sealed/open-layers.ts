@@ -25,7 +25,7 @@ export async function openLayers(layers: readonly Layer[], file: string): Promis
     ),
   }));
   if (reasons.length > 0) {
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `the configuration is not valid: ${reasons.join('; ')}`);
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `invalid configuration: ${reasons.join('; ')}`);
   }
   return hasSecrets ? opened : undefined;
 }

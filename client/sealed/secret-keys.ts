@@ -27,14 +27,14 @@ function parseLines(text: string, file: string): KeyLines {
     if (line === '' || line.startsWith('#')) continue;
     const at = `${file}, line ${index + 1}`;
     const [, name = '', secret = ''] = /^([A-Za-z0-9-]{1,32})\s+(.+)$/.exec(line) ?? [];
-    if (keys.has(name) || spring.has(name)) throw failed(`${at}: there are two keys with the name ${name}`);
+    if (keys.has(name) || spring.has(name)) throw failed(`${at}: duplicate key name ${name}`);
     if (name === SPRING_SALT && !/^(?:[0-9a-f]{2})+$/i.test(secret)) {
-      throw failed(`${at}: expected the hex digits of Spring's encrypt.salt`);
+      throw failed(`${at}: expected Spring's encrypt.salt in hexadecimal`);
     }
     const key = Buffer.from(secret, 'base64url');
     if (name === SPRING_PASSWORD || name === SPRING_SALT) spring.set(name, secret);
     else if (/^[A-Za-z0-9_+/-]+=*$/.test(secret) && key.length === KEY_BYTES) keys.set(name, key);
-    else throw failed(`${at}: expected a name and a key, as "rosterctl config seal --new-key" writes them`);
+    else throw failed(`${at}: expected a name and a key, as written by "rosterctl config encrypt --new-key"`);
   }
   const password = spring.get(SPRING_PASSWORD);
   return { keys, spring: password === undefined ? undefined : new SpringCipher(password, spring.get(SPRING_SALT)) };
@@ -55,23 +55,25 @@ export class SecretKeys {
   /** Reads the text of a key file. The errors name `file` and the line, and never have a key in them. */
   static parse(text: string, file: string): SecretKeys {
     const lines = parseLines(text, file);
-    if (lines.keys.size === 0 && lines.spring === undefined) throw failed(`${file} has no key`);
+    if (lines.keys.size === 0 && lines.spring === undefined) throw failed(`${file} contains no keys`);
     return new SecretKeys(file, lines);
   }
 
   /** The text of a key file with another key before its own. */
   static withNewKey(text: string, file: string, name: string): string {
-    if (parseLines(text, file).keys.has(name)) throw failed(`${file} already has a key ${name}; choose another name`);
+    if (parseLines(text, file).keys.has(name)) {
+      throw failed(`${file} already has a key named ${name}; choose a different name`);
+    }
     return SecretKeys.newLine(name) + text;
   }
 
   /** A line for a key file. */
   static newLine(name: string): string {
     if (!/^[A-Za-z0-9-]{1,32}$/.test(name)) {
-      throw failed(`the name of a key has up to 32 letters, digits and hyphens, not ${JSON.stringify(name)}`);
+      throw failed(`invalid key name ${JSON.stringify(name)}: use 1 to 32 letters, digits or hyphens`);
     }
     if (name === SPRING_PASSWORD || name === SPRING_SALT) {
-      throw failed(`the name ${name} is reserved for Spring's {cipher} values; choose another one`);
+      throw failed(`the name ${name} is reserved for Spring's {cipher} values; choose a different name`);
     }
     return `${name} ${randomBytes(KEY_BYTES).toString('base64url')}\n`;
   }
@@ -82,7 +84,9 @@ export class SecretKeys {
 
   seal(text: string): string {
     const [first] = this.#keys;
-    if (first === undefined) throw failed(`${this.#file} has no key that seals; add one with --new-key NAME`);
+    if (first === undefined) {
+      throw failed(`${this.#file} has no encryption key; add one with "rosterctl config encrypt --new-key NAME"`);
+    }
     const [name, key] = first;
     const nonce = randomBytes(NONCE_BYTES);
     const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(name));
@@ -108,16 +112,18 @@ export class SecretKeys {
 
   #openSpring(hex: string): string {
     if (hex.length % 32 !== 0 || !/^[0-9a-f]+$/i.test(hex)) {
-      throw failed('the {cipher} text is incomplete, or needs a key store or RSA, which are not supported');
+      throw failed('the {cipher} value is truncated or requires a keystore or RSA, which are not supported');
     }
     const secret = this.#spring?.open(hex);
-    if (secret === undefined) throw failed(`encrypted with another password or salt than the cipher in ${this.#file}`);
+    if (secret === undefined) {
+      throw failed(`cannot decrypt the {cipher} value: the password or salt in ${this.#file} does not match`);
+    }
     return secret;
   }
 
   #open(name: string, encoded: string): string {
     const key = this.#keys.get(name);
-    if (key === undefined) throw failed(`sealed with ${name}, which is not in ${this.#file}`);
+    if (key === undefined) throw failed(`encrypted with key ${name}, which is not in ${this.#file}`);
     const data = Buffer.from(encoded, 'base64url');
     const end = data.length - TAG_BYTES;
     try {
@@ -127,7 +133,7 @@ export class SecretKeys {
       decipher.setAAD(Buffer.from(name)).setAuthTag(data.subarray(end));
       return Buffer.concat([decipher.update(data.subarray(NONCE_BYTES, end)), decipher.final()]).toString('utf8');
     } catch {
-      throw failed(`sealed with another key than the ${name} in ${this.#file}, or changed since then`);
+      throw failed(`cannot decrypt with key ${name} in ${this.#file}: the key is wrong or the value was modified`);
     }
   }
 }

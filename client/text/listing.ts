@@ -1,5 +1,5 @@
 /** The keys under a prefix, read in pages at one revision. */
-import { wrong } from '../call-options.ts';
+import { conflicting } from '../call-options.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { PageOptions } from '../pages.ts';
 import type { Entry } from './entry.ts';
@@ -29,7 +29,7 @@ export class Listing implements AsyncIterable<Entry> {
   async *pages(): AsyncGenerator<Page, void, void> {
     const { at, authors = false, ...options } = this.#options;
     if (at !== undefined) {
-      if (options.revision) throw wrong('at', 'left out beside revision', at);
+      if (options.revision) throw conflicting('at', 'revision');
       options.revision = await revisionAt(this.#client, at, options);
     }
     for await (const { kvs, revision } of this.#client.pages(this.#prefix, options)) {

@@ -70,12 +70,14 @@ export async function revisionAt(client: KeyCalls, time: Date, call?: CallOption
   if (!(time instanceof Date) || Number.isNaN(time.getTime())) throw wrong('at', 'a valid Date', time);
   const answer = await client.revisionAt(time.getTime(), call).catch((error: unknown) => {
     if (!keepsNoHistory(error)) throw error;
-    throw otherError(GrpcStatus.UNIMPLEMENTED, 'this store keeps no times: read at a revision', { cause: error });
+    throw otherError(GrpcStatus.UNIMPLEMENTED, 'this cluster does not record timestamps; read at a revision instead', {
+      cause: error,
+    });
   });
   if (answer.revision > 0) return answer.revision;
   const first = answer.first_time_ms;
-  const since = first === 0 ? 'the next change' : new Date(first).toISOString();
-  const text = `the state at ${time.toISOString()} is not known: the store knows the times since ${since}`;
+  const start = first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`;
+  const text = `no history is available for ${time.toISOString()}: timestamped history starts ${start}`;
   throw new RosterError('Compacted', GrpcStatus.OUT_OF_RANGE, text);
 }
 

@@ -5,7 +5,7 @@
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { ConfigTree } from '../../model/config/tree.ts';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../api.ts';
-import { CALL_NAMES, namesCheck, wrong } from '../call-options.ts';
+import { CALL_NAMES, conflicting, namesCheck, wrong } from '../call-options.ts';
 import { Client, type ClientOptions } from '../client.ts';
 import { Config, type ConfigOptions } from '../config/config.ts';
 import type { RegisterOptions, Registration } from '../discovery/registration.ts';
@@ -74,7 +74,7 @@ export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<
   if (isList(target)) return connect({ endpoints: target });
   checkConnect('connect', target);
   const { url, endpoints = [url ?? DEFAULT_ENDPOINT], ...options } = target;
-  if (url !== undefined && target.endpoints !== undefined) throw wrong('url', 'left out beside endpoints', url);
+  if (url !== undefined && target.endpoints !== undefined) throw conflicting('url', 'endpoints');
   return new RosterClient(new Client({ ...options, endpoints }));
 }
 

@@ -129,7 +129,7 @@ export async function runTransaction<Do extends Operations, Else extends Operati
   options?: CallOptions,
 ): Promise<TransactionResult<Do, Else>> {
   if (typeof transaction !== 'object' || transaction === null) {
-    throw wrong('transaction', 'an object with if, do and else', transaction);
+    throw wrong('transaction', 'an object with "if", "do" and "else" properties', transaction);
   }
   checkParts('transaction', transaction);
   checkCallNames('transaction', options);

@@ -2,7 +2,7 @@
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Compare, RequestOp, TxnResponse } from '../../core/wire/messages.ts';
 import type { CallOptions } from '../api.ts';
-import { CALL_NAMES, namesCheck, wrong } from '../call-options.ts';
+import { CALL_NAMES, conflicting, namesCheck, wrong } from '../call-options.ts';
 import { keyBytes, prefixRange, valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { type LeaseReference, leaseId } from '../lease-reference.ts';
@@ -47,8 +47,8 @@ export async function putText(
     const id = leaseId(lease instanceof Promise ? await lease : lease);
     return putOnce(client, key, value, id, ifRevision, call);
   }
-  if (lease !== undefined) throw wrong('ttl', 'left out beside lease', ttl);
-  if (!Number.isSafeInteger(ttl) || ttl < 1) throw wrong('ttl', 'a whole number of seconds from 1', ttl);
+  if (lease !== undefined) throw conflicting('ttl', 'lease');
+  if (!Number.isSafeInteger(ttl) || ttl < 1) throw wrong('ttl', 'a positive whole number of seconds', ttl);
   const { ID: own } = await client.leaseGrant(ttl, call);
   try {
     return await putOnce(client, key, value, own, ifRevision, call);
@@ -67,7 +67,7 @@ export async function deleteText(client: KeyCalls, key: string, options: DeleteO
   if (ifRevision === undefined) {
     return (await client.deleteRange(prefix ? prefixRange(key) : { key: keyBytes(key) }, call)).deleted;
   }
-  if (prefix) throw wrong('ifRevision', 'left out beside prefix', ifRevision);
+  if (prefix) throw conflicting('ifRevision', 'prefix');
   const { responses } = await onlyAt(client, key, ifRevision, del(key), call);
   return responses[0]!.response_delete_range!.deleted;
 }
@@ -94,12 +94,12 @@ async function onlyAt(
   change: RequestOp,
   call: CallOptions,
 ): Promise<TxnResponse> {
-  if (!Number.isSafeInteger(revision) || revision < 0) throw wrong('ifRevision', 'a revision, or 0', revision);
+  if (!Number.isSafeInteger(revision) || revision < 0) throw wrong('ifRevision', 'a revision number or 0', revision);
   const compare: Compare[] = [unchanged(key, revision)];
   const response = await client.txn({ compare, success: [change], failure: [get(key)] }, call);
   if (response.succeeded) return response;
   const found = pairAt(response, 0);
   const state = found === undefined ? 'does not exist' : `is at revision ${found.mod_revision}`;
-  const text = `condition not met: ${key} ${state}, not at ${revision}; read it again before you change it`;
+  const text = `condition not met: ${key} ${state} (expected revision ${revision}); read the key again and retry`;
   throw new RosterError('ConditionFailed', GrpcStatus.FAILED_PRECONDITION, text);
 }

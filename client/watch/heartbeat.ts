@@ -158,11 +158,11 @@ export class Heartbeat {
     }
     const atMs = performance.now();
     // A proxy keeps the stream open while the store behind it is replaced.
-    if (revision < reported) return this.#restart(`the store went back from revision ${reported} to ${revision}`);
+    if (revision < reported) return this.#restart(`the store revision decreased from ${reported} to ${revision}`);
     const needsProbe = host.revision < revision || host.isAwaitingAnswer;
-    if (needsProbe && !(await this.#isResponsive(key))) return this.#restart('the watch stream is silent');
+    if (needsProbe && !(await this.#isResponsive(key))) return this.#restart('the watch stream is not responding');
     if (host.revision > 0 && host.revision < this.#sample.revision) {
-      return this.#restart(`the member that serves the watch is stuck at revision ${host.revision}`);
+      return this.#restart(`the member serving the watch is stuck at revision ${host.revision}`);
     }
     this.#sample = { revision, atMs };
     return undefined;

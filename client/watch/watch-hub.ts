@@ -76,7 +76,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
   /** Creates a watch and keeps it alive. Throws RESOURCE_EXHAUSTED when there are too many. */
   add(watch: Watch): void {
     if (this.#watches.size >= WATCHES_MAX) {
-      throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client holds at most ${WATCHES_MAX} watches`);
+      throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client is limited to ${WATCHES_MAX} watches`);
     }
     this.#watches.add(watch);
     this.#stream.start();

@@ -278,7 +278,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     const reason = response.cancel_reason.replace(/^rpc error: code = \w+ desc = /, '');
     this.end(
       reason === ''
-        ? otherError(GrpcStatus.CANCELLED, 'the server cancelled the watch and gave no reason')
+        ? otherError(GrpcStatus.CANCELLED, 'the server canceled the watch without giving a reason')
         : errorFromText(GrpcStatus.INVALID_ARGUMENT, reason),
     );
   }
@@ -333,7 +333,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   #releaseWhenFull(): void {
     if (this.#queue.length <= WATCH_QUEUE_ITEMS_MAX && this.#queuedBytes <= WATCH_QUEUE_BYTES_MAX) return;
     this.#released = true;
-    this.doubt(new LagError('the application consumes changes too slowly'));
+    this.doubt(new LagError('the application is consuming changes too slowly'));
     this.#host.release(this);
   }
 }

@@ -28,9 +28,9 @@ export function readSchemaKey(key: string): string | undefined {
 /** Returns why `prefix` cannot have a schema, or undefined if it can. */
 export function validateSchemaPrefix(prefix: string): string | undefined {
   const own = ownPrefixAt(prefix);
-  if (own !== undefined) return `a schema must not apply to Roster's own keys below ${own}`;
-  if (!prefix.endsWith('/')) return 'the prefix of a schema must end with a slash';
-  if (prefix.length > PREFIX_BYTES_MAX) return `the prefix of a schema has at most ${PREFIX_BYTES_MAX} bytes`;
+  if (own !== undefined) return `a schema cannot apply to Roster's internal keys under ${own}`;
+  if (!prefix.endsWith('/')) return 'a schema prefix must end with a slash';
+  if (prefix.length > PREFIX_BYTES_MAX) return `schema prefixes are limited to ${PREFIX_BYTES_MAX} bytes`;
   return undefined;
 }
 

@@ -88,8 +88,8 @@ function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, 
   if (!isOneOf(state, STATES)) return rejectField('state', `one of ${STATES.join(', ')}`);
   if (!isIntegerUpTo(weight, Number.MAX_SAFE_INTEGER)) return rejectField('weight', 'a non-negative integer');
   if (!Array.isArray(tags) || !tags.every(isString)) return rejectField('tags', 'a list of strings');
-  if (attrs === undefined) return rejectField('attrs', 'an object of strings');
-  if (addresses === undefined) return rejectField('addresses', 'an object of strings');
+  if (attrs === undefined) return rejectField('attrs', 'an object with string values');
+  if (addresses === undefined) return rejectField('addresses', 'an object with string values');
   const host = readHostHealth(fields.host);
   return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, ...(host && { host }) };
 }

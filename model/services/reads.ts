@@ -24,5 +24,5 @@ export interface ReadsRecord {
 /** Returns why a text cannot name a key to read, or undefined if it can. */
 export function readKeyFault(key: unknown): string | undefined {
   if (typeof key !== 'string' || key === '') return 'expected a key, or a prefix that ends with "/"';
-  return key.length > READ_KEY_MAX ? `a key is longer than ${READ_KEY_MAX} characters` : undefined;
+  return key.length > READ_KEY_MAX ? `keys are limited to ${READ_KEY_MAX} characters` : undefined;
 }

@@ -50,15 +50,15 @@ it('every method of the client refuses missing arguments', async () => {
 });
 
 it.each<[string, (any: Record<string, AnyFunction>, client: rosterd.RosterClient) => unknown]>([
-  ['client must be one that connect() has made, not "x"', ({ acquireLock }) => acquireLock!('x')],
+  ['client must be a client returned by connect(), not "x"', ({ acquireLock }) => acquireLock!('x')],
   ['name must be a string, not undefined', ({ acquireLock }, own) => acquireLock!(own)],
   ['work must be a function, not undefined', ({ withLock }, own) => withLock!(own, 'x')],
   ['signal must be an AbortSignal, not undefined', ({ subscribe }, own) => subscribe!(own, 'x')],
   ['size must be the number of participants, not undefined', ({ meet }, own) => meet!(own, 'x')],
-  ['client must be one that connect() has made', () => new rosterd.WorkQueue(undefined as never, 'x')],
+  ['client must be a client returned by connect()', () => new rosterd.WorkQueue(undefined as never, 'x')],
   ['do[0] must be an operation like', (_, own) => own.transaction({ do: ['a'] as never })],
   ['if[0] must be a condition like', (_, own) => own.transaction({ if: [rosterd.key('a').get()] as never })],
-  ['port must be a number from 1 to 65535', (_, own) => own.register('web', undefined as never)],
+  ['port must be an integer from 1 to 65535', (_, own) => own.register('web', undefined as never)],
   ['the options must be an object, not 60', (_, own) => own.put('a', '1', 60 as never)],
   ['size must be a number of members from 1, not 0', () => embedded.startCluster({ size: 0 })],
 ])('%s', async (text, call) => {

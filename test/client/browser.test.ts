@@ -87,7 +87,7 @@ describe('the client for browsers', () => {
     await expect(client().get('a', { signal })).rejects.toMatchObject({ kind: 'cancelled' });
     await expect(connect('http://127.0.0.1:1').get('a')).rejects.toMatchObject({
       kind: 'unreachable',
-      message: 'no answer from http://127.0.0.1:1',
+      message: 'no response from http://127.0.0.1:1',
     });
     await expect(client().get('..')).rejects.toMatchObject({ kind: 'refused' });
   });

@@ -201,7 +201,7 @@ describe('an item for a queue', () => {
     const late = new WorkQueue(connect('127.0.0.1:1'), 'jobs').put('x', { timeoutMs: 600 });
     await expect(late).rejects.toMatchObject({
       kind: 'unreachable',
-      message: 'no server has answered within 600 ms',
+      message: 'no server responded within 600 ms',
     });
   });
 });
@@ -240,7 +240,7 @@ describe('a slow login', () => {
     const endpoint = await slowLogin(3_600_000);
     await expect(loggedIn(endpoint, 1_200).get('a')).rejects.toMatchObject({
       status: grpc.status.DEADLINE_EXCEEDED,
-      message: expect.stringMatching(`^${endpoint}: the login was slow: no answer within \\d+\\.\\d s$`),
+      message: expect.stringMatching(`^${endpoint}: authentication timed out after \\d+\\.\\d s$`),
     });
   });
 });
@@ -256,7 +256,7 @@ describe('limits', () => {
   it('a client has at most 10,000 watches', async () => {
     const client = connect('127.0.0.1:1');
     const watches = Array.from({ length: WATCHES_MAX }, () => client.watch('a'));
-    expect(() => client.watch('a')).toThrow(/at most 10000 watches/);
+    expect(() => client.watch('a')).toThrow(/limited to 10000 watches/);
     await watches[0]!.return!();
     expect(() => client.watch('a')).not.toThrow();
   });
@@ -307,8 +307,8 @@ describe('endpoints', () => {
   it('are limited to between 1 and 64', () => {
     const many = (count: number) => () => connect(...Array.from({ length: count }, (_, i) => `127.0.0.1:${i + 1}`));
     expect(many(ENDPOINTS_MAX)).not.toThrow();
-    expect(many(ENDPOINTS_MAX + 1)).toThrow(/1 to 64 endpoints/);
-    expect(many(0)).toThrow(/1 to 64 endpoints/);
+    expect(many(ENDPOINTS_MAX + 1)).toThrow(/between 1 and 64 endpoints/);
+    expect(many(0)).toThrow(/between 1 and 64 endpoints/);
   });
 });
 
@@ -323,7 +323,9 @@ describe('arguments of the wrong type', () => {
     await expect(client.put(wrong, 'a')).rejects.toMatchObject(key);
     await expect(client.get(wrong)).rejects.toMatchObject(key);
     await expect(client.delete(wrong)).rejects.toMatchObject(key);
-    expect(() => new Client({ endpoints: '127.0.0.1:1' as unknown as string[] })).toThrow(/^endpoints is a list/);
+    expect(() => new Client({ endpoints: '127.0.0.1:1' as unknown as string[] })).toThrow(
+      /^endpoints must be an array/,
+    );
   });
 });
 

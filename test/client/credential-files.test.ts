@@ -52,7 +52,7 @@ it("keeps the previous pair if the caller's check rejects the renewed one", () =
 });
 
 it('rejects a misspelled name, and a key in place of its path without quoting it', () => {
-  expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('the paths ca, cert and key');
+  expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('only properties are ca, cert and key');
   expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected the path of a file for the private key$/);
 });
 

@@ -49,7 +49,7 @@ it('a program starts without the store if the service had no instance when it la
     await node.stop();
     const web = await client.resolve('web', { snapshot });
     expect([web.source, web.value]).toEqual(['snapshot', []]);
-    expect(() => web.pick()).toThrow('no instance of the service web is up');
+    expect(() => web.pick()).toThrow('service web has no available instances');
   } finally {
     client.close();
     await node.stop();

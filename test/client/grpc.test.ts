@@ -135,7 +135,7 @@ describe('the outcome of a call', () => {
   it('names the answer of a server that is no gRPC server', async () => {
     expect(await call((stream) => stream.respond({ ':status': 503 }, { endStream: true }))).toMatchObject({
       status: 14,
-      message: 'the server answers with HTTP status 503',
+      message: 'the server responded with HTTP status 503',
     });
     const page = { ':status': 200, 'content-type': 'text/html' };
     expect(
@@ -143,7 +143,7 @@ describe('the outcome of a call', () => {
         stream.respond(page);
         stream.end('<html>');
       }),
-    ).toMatchObject({ status: 2, message: 'the server answers with text/html instead of gRPC' });
+    ).toMatchObject({ status: 2, message: 'the server responded with text/html instead of gRPC' });
   });
 
   it('says whether the server may have handled the call', async () => {
@@ -171,7 +171,7 @@ describe('the outcome of a call', () => {
     const channel = await channelTo(await listening(grpcServer((_stream, headers) => seen.push(headers))));
     const deadline = Date.now() + 200;
     const late = await outcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)));
-    expect(late).toMatchObject({ status: 4, message: expect.stringMatching(/^no answer within \d+\.\d{3} s$/) });
+    expect(late).toMatchObject({ status: 4, message: expect.stringMatching(/^no response within \d+\.\d{3} s$/) });
     expect(seen[0]!['grpc-timeout']).toMatch(/^\d{1,3}m$/);
   });
 });
@@ -242,7 +242,11 @@ describe('the connection', () => {
     const channel = await channelTo(await listening(line), { keepalive: { timeMs: 50, timeoutMs: 500 } });
     const answer = outcome(channel.unary(request, Buffer.alloc(0)));
     silent = true;
-    expect(await answer).toEqual({ status: 14, message: 'no answer to a ping within 0.5 s', unhandled: false });
+    expect(await answer).toEqual({
+      status: 14,
+      message: 'no response to a keepalive ping within 0.5 s',
+      unhandled: false,
+    });
   });
 });
 
@@ -316,7 +320,7 @@ describe('a proxy in the environment', () => {
     expect(await outcome(channel.unary(request, Buffer.alloc(0)))).toEqual({ answer: 'answer' });
     const refused = new Channel({ address: { host: '127.0.0.1', port: target }, authority: 'test' });
     expect(await refused.connect(Date.now() + 60_000)).toBe(false);
-    expect(refused.reason).toBe(`the proxy 127.0.0.1:${port} does not connect: status 403`);
+    expect(refused.reason).toBe(`cannot connect through proxy 127.0.0.1:${port}: status 403`);
     expect(asked[0]).toEqual({ url: `127.0.0.1:${target}`, login: 'Basic dTpw' });
   });
 });

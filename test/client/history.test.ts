@@ -31,9 +31,9 @@ describe('the name of a program', () => {
     });
     expect(authorshipHeaders({ author: '', reason: '' }, refuse)).toEqual({});
     expect(() => authorshipHeaders({ author: `${longest.author}n` }, refuse)).toThrow(
-      'author has 129 bytes, and the limit is 128',
+      'author is too long: 129 bytes (the limit is 128)',
     );
-    expect(() => authorshipHeaders({ reason: 'two\nlines' }, refuse)).toThrow('reason must be one line of text');
+    expect(() => authorshipHeaders({ reason: 'two\nlines' }, refuse)).toThrow('reason must be a single line of text');
     expect(() => authorshipHeaders({ reason: 5 as never }, refuse)).toThrow('reason must be a string, not number');
   });
 });
@@ -114,7 +114,7 @@ describe.each(stores)('the past of keys on %s', (name, start) => {
   it('can be read at a time', async () => {
     await client.put('/t', 'before');
     if (!isRoster) {
-      await expect(client.get('/t', { at: new Date() })).rejects.toThrow('this store keeps no times');
+      await expect(client.get('/t', { at: new Date() })).rejects.toThrow('this cluster does not record timestamps');
       return;
     }
     const { time } = (await client.getEntry('/t', { authors: true }))!.author!;
@@ -124,7 +124,7 @@ describe.each(stores)('the past of keys on %s', (name, start) => {
     expect(await client.get('/t', { at: new Date() })).toBe('after');
     expect((await client.list('/t', { at: time! }).toArray()).map(({ value }) => value)).toEqual(['before']);
     await expect(client.get('/t', { at: new Date(0) })).rejects.toThrow(
-      /^the state at 1970-01-01T00:00:00.000Z is not known: the store knows the times since 20/,
+      /^no history is available for 1970-01-01T00:00:00.000Z: timestamped history starts at 20/,
     );
     await expect(client.get('/t', { at: 'yesterday' as never })).rejects.toThrow('at must be a valid Date');
   });

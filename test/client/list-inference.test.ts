@@ -50,7 +50,7 @@ it.for<[title: string, schema: z.ZodType, message: string]>([
   ['a refined parent of a list', z.object({ a: list }).refine(() => false, 'no'), 'all keys: no'],
   ['a directory in place of a value', z.object({ a: text }), 'a: Invalid input: expected string, received object'],
 ])('reports the real error instead of a wrong guess: %s', async ([, schema, message]) => {
-  await expect(read(schema, ['a/0'])).rejects.toMatchObject({ message: `the configuration is not valid: ${message}` });
+  await expect(read(schema, ['a/0'])).rejects.toMatchObject({ message: `invalid configuration: ${message}` });
 });
 
 it('validates once if there are no lists, and twice for any number of sibling lists', async () => {

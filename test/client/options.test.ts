@@ -91,7 +91,7 @@ const exported: Record<string, Call | string> = {
   'RosterClient.resolve': async (options) => {
     const service = await client.resolve('a', options);
     service.close();
-    expect(() => service.pick(options)).toThrow('no instance');
+    expect(() => service.pick(options)).toThrow('no available instances');
   },
   'RosterClient.register': async (options) => {
     const registration = await client.register('a', { ...fill, ...options });
@@ -202,7 +202,7 @@ describe('a put', () => {
     const failed = { code: 'ConditionFailed', kind: 'refused' };
     await expect(client.put('once', '2', { ifRevision: 0, ttl: 60 })).rejects.toMatchObject({
       ...failed,
-      message: `condition not met: once is at revision ${first}, not at 0; read it again before you change it`,
+      message: `condition not met: once is at revision ${first} (expected revision 0); read the key again and retry`,
     });
     expect(await leases()).toBe(before);
     await client.put('once', '2', { ifRevision: first });
@@ -216,9 +216,9 @@ describe('a put', () => {
     }
     await (await kept).revoke();
     expect(await client.get('promised')).toBeUndefined();
-    await expect(client.put('a', '1', { ttl: 5, lease: id })).rejects.toThrow('ttl must be left out beside lease');
-    await expect(client.put('a', '1', { ttl: 0 })).rejects.toThrow('ttl must be a whole number of seconds');
-    await expect(client.put('a', '1', { lease: '1234567890123456' })).rejects.toThrow('write 0x1234567890123456');
+    await expect(client.put('a', '1', { ttl: 5, lease: id })).rejects.toThrow('ttl and lease cannot be used together');
+    await expect(client.put('a', '1', { ttl: 0 })).rejects.toThrow('ttl must be a positive whole number of seconds');
+    await expect(client.put('a', '1', { lease: '1234567890123456' })).rejects.toThrow('use 0x1234567890123456');
     expect(() => rosterd.key('a').put('1', { lease: client.lease(1) as never })).toThrow('await it first');
     expect(
       await client

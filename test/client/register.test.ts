@@ -86,9 +86,7 @@ describe('a program that registers itself', () => {
     relay.cut();
     await expect.poll(() => keysOf(near, 'outage')).toEqual([]);
     await expect.poll(() => near.get('alive/worker-1')).toBeUndefined();
-    await expect
-      .poll(() => registration.problem?.message)
-      .toContain('the store does not list the service outage (one)');
+    await expect.poll(() => registration.problem?.message).toContain('cannot register service outage (one)');
     relay.refuses = false;
     await expect.poll(() => keysOf(near, 'outage')).toEqual(both);
     await expect.poll(() => near.get('alive/worker-1')).toBe('up');
@@ -126,7 +124,7 @@ describe('a program that registers itself', () => {
     first.on('problem', () => {});
     const second = await other.register('twice', at(2));
     const value = () => open().get('/services/twice/one');
-    await expect.poll(() => first.problem?.message).toContain('another program has written');
+    await expect.poll(() => first.problem?.message).toContain('is held by another client');
     expect([await value(), second.problem]).toEqual(['10.0.0.7:2', undefined]);
     await second.close();
     await expect.poll(value).toBe('10.0.0.7:1');
@@ -155,12 +153,12 @@ describe('a program that registers itself', () => {
     const client = open();
     const refused = (name: string, options: object) =>
       expect(client.register(name, options as RegisterOptions)).rejects;
-    await refused('a/b', at(1)).toThrow('name must be a name without "/"');
-    await refused('a', {}).toThrow('port must be a number from 1 to 65535, not undefined');
+    await refused('a/b', at(1)).toThrow('name must be a non-empty string without "/"');
+    await refused('a', {}).toThrow('port must be an integer from 1 to 65535, not undefined');
     await refused('a', at(1, { address: 'localhost' })).toThrow(
       'address must be an IP address without a zone, not "localhost"',
     );
-    await refused('a', at(1, { weight: -1 })).toThrow('weight must be a whole number from 0');
+    await refused('a', at(1, { weight: -1 })).toThrow('weight must be a non-negative integer');
     await refused('a', at(1, { layouts: ['consul'] })).toThrow('layouts must be');
     await refused('a', at(1, { attrs: { text: 'x'.repeat(2_000_000) } })).toMatchObject({ kind: 'refused' });
     expect(await keysOf(client, 'a')).toEqual([]);

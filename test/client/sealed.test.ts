@@ -42,7 +42,7 @@ describe('a sealed text', () => {
     const renewed = both.renew(`a ${sealed} b`);
     expect(renewed).toMatch(/^a sealed\(k2\..*\) b$/);
     expect([both.open(sealed), both.open(renewed)]).toEqual(['secret', 'a secret b']);
-    expect(() => old.open(renewed)).toThrow('sealed with k2, which is not in team.key');
+    expect(() => old.open(renewed)).toThrow('encrypted with key k2, which is not in team.key');
   });
 
   it('cannot be changed, or moved to another key with the same name', () => {
@@ -50,16 +50,16 @@ describe('a sealed text', () => {
     const other = SecretKeys.parse(SecretKeys.newLine('k1'), 'other.key');
     const changed = sealed.replace(/\.(.)/, (_, first) => `.${first === 'A' ? 'B' : 'A'}`);
     for (const open of [() => other.open(sealed), () => old.open(changed), () => old.open('sealed(k1.AAAA)')]) {
-      expect(open).toThrow(/sealed with another key than the k1 in (?:other|team)\.key/);
+      expect(open).toThrow(/cannot decrypt with key k1 in (?:other|team)\.key/);
     }
   });
 
   it.each([
-    ['', 'team.key has no key'],
+    ['', 'team.key contains no keys'],
     ['k1', 'team.key, line 1: expected a name and a key'],
     [`\n${one}k2 c2VjcmV0`, 'team.key, line 3: expected a name and a key'],
-    ['cipher a\ncipher-salt c2VjcmV0', 'team.key, line 2: expected the hex digits'],
-    [one + one, 'team.key, line 2: there are two keys with the name k1'],
+    ['cipher a\ncipher-salt c2VjcmV0', "team.key, line 2: expected Spring's encrypt.salt in hexadecimal"],
+    [one + one, 'team.key, line 2: duplicate key name k1'],
   ])('needs a complete key file, unlike %j', (text, message) => {
     let error = '';
     try {
@@ -88,16 +88,16 @@ describe('a {cipher} text of Spring', () => {
   // The second one happens to give a valid padding.
   it.each(['wrong', '347'])('is refused with the password %s', (password) => {
     const wrong = SecretKeys.parse(`cipher ${password}`, 'team.key');
-    expect(() => wrong.open(SPRING.value)).toThrow('another password or salt');
+    expect(() => wrong.open(SPRING.value)).toThrow('the password or salt in team.key does not match');
   });
 
   it.each([SPRING.value.slice(0, -1), '{cipher}AQBz+k/9==', '{cipher}{key:a}00'])('is refused as %s', (value) => {
-    expect(() => keys.open(value)).toThrow('incomplete, or needs a key store or RSA');
+    expect(() => keys.open(value)).toThrow('truncated or requires a keystore or RSA');
   });
 
   it('has a line that does not seal', () => {
     expect(keys.seal('a')).toMatch(/^sealed\(k1\./);
-    expect(() => SecretKeys.parse(SPRING.lines, 'team.key').seal('a')).toThrow('no key that seals');
+    expect(() => SecretKeys.parse(SPRING.lines, 'team.key').seal('a')).toThrow('no encryption key');
     expect(() => SecretKeys.newLine('cipher')).toThrow('reserved');
   });
 });
@@ -178,13 +178,13 @@ describe('a key file', () => {
   });
 
   it('is refused with the reason if it is missing or a folder', async () => {
-    await expect(readSecretKeys(await newPath())).rejects.toThrow('team.key: there is no such file');
-    await expect(readSecretKeys(folder)).rejects.toThrow('it is a folder');
+    await expect(readSecretKeys(await newPath())).rejects.toThrow('team.key: no such file');
+    await expect(readSecretKeys(folder)).rejects.toThrow('it is a directory');
     await expect(addSecretKey(join(folder, 'no/team.key'), 'k1')).rejects.toThrow('cannot write the key file');
   });
 
   it('is not quoted if its content is given as its path', async () => {
-    await expect(readSecretKeys(SecretKeys.newLine('k1'))).rejects.toThrow(/^expected the path .*, not its content$/);
+    await expect(readSecretKeys(SecretKeys.newLine('k1'))).rejects.toThrow(/^expected the path .*, not its contents$/);
   });
 });
 
@@ -302,7 +302,7 @@ describe('client.config with a key file', () => {
     const newer = SecretKeys.newLine('k3');
     const sealed = SecretKeys.parse(newer, file).seal('new');
     await client.put('/config/app/token', sealed);
-    expect((await problem).message).toContain('/config/app/token: sealed with k3, which is not in');
+    expect((await problem).message).toContain('/config/app/token: encrypted with key k3, which is not in');
     const changed = new Promise((resolve) => config.once('change', resolve));
     await writeFile(file, newer);
     expect(await changed).toEqual({ token: 'new' });

@@ -129,10 +129,10 @@ describe('TLS', () => {
   it('names the cause if only the client or only the server uses it', async () => {
     const plain = await serve('');
     expect(await get(`http://127.0.0.1:${port}`, { ca: cert, cert, key })).toBe(
-      `RosterError: http://127.0.0.1:${port}: the server speaks TLS on this port, and was asked without`,
+      `RosterError: http://127.0.0.1:${port}: the server expects TLS on this port, but the client connected without TLS`,
     );
     expect(await get(`https://127.0.0.1:${plain}`, { ca: cert })).toBe(
-      `RosterError: https://127.0.0.1:${plain}: the server does not speak TLS on this port`,
+      `RosterError: https://127.0.0.1:${plain}: the server does not use TLS on this port`,
     );
     expect(await get(`http://127.0.0.1:${plain}`, { ca: cert, cert, key })).toBeUndefined();
   });
@@ -149,7 +149,7 @@ describe('a Unix socket', () => {
     expect(await get(`unix://${plain}`)).toBeUndefined();
     expect(await get(`unix:${plain}`)).toBeUndefined();
     expect(await get(`unixs://${secure}`, { ca: cert, cert, key })).toBeUndefined();
-    expect(await get(`unix://${secure}`)).toMatch(/speaks TLS/);
+    expect(await get(`unix://${secure}`)).toMatch(/expects TLS/);
     expect(await get(`unix://${folder}/none.sock`)).toMatch(/none\.sock: connect ENOENT/);
   });
 });

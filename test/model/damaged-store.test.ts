@@ -148,10 +148,7 @@ it('the client library resolves the service and loads every configuration', asyn
   const library = connect(store.endpoint);
   try {
     expect((await library.resolve('shop')).value.map(({ address }) => address)).toContain('127.0.0.9:81');
-    expect(warnings).toHaveBeenCalledWith(
-      expect.stringMatching(/^skipped the invalid record "\/catalog/),
-      'RosterWarning',
-    );
+    expect(warnings).toHaveBeenCalledWith(expect.stringMatching(/^skipped invalid record "\/catalog/), 'RosterWarning');
     for (const prefix of prefixes) (await library.config(prefix, { instance: 'own-app' })).close();
     expect((await library.config('/config/good/', { instance: 'own-app' })).value).toEqual({ pool: '20' });
   } finally {
@@ -185,7 +182,7 @@ it('rosterctl lists the valid records and warns about the others', async () => {
   for (const format of ['simple', 'json']) {
     const failing = await ctl(`failing -w ${format}`);
     expect(failing).toMatchObject({ code: 1, stdout: expect.stringContaining('tcp 127.0.0.1:80: refused') });
-    expect(failing.stderr).toContain('Warning: skipped the invalid record /_roster/failures/');
+    expect(failing.stderr).toContain('Warning: skipped invalid record /_roster/failures/');
   }
   // A crash rejects the call.
   for (const prefix of prefixes) {

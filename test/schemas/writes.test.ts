@@ -104,10 +104,10 @@ describe('a new schema', () => {
   it.each([
     ['/a/', '{"properties": {"a": {"typ": "integer"}}}', 'is not a keyword: did you mean type?'],
     ['/a/', `{"title": "${'a'.repeat(65_536)}"}`, 'a schema has at most 64 KiB'],
-    ['/a', PORTS, 'the prefix of a schema must end with a slash'],
-    ['/', PORTS, "must not apply to Roster's own keys below /_roster/"],
-    ['/roster/apply/', PORTS, "must not apply to Roster's own keys below /roster/"],
-    [`/${'a'.repeat(1_023)}/`, PORTS, 'has at most 1024 bytes'],
+    ['/a', PORTS, 'a schema prefix must end with a slash'],
+    ['/', PORTS, "cannot apply to Roster's internal keys under /_roster/"],
+    ['/roster/apply/', PORTS, "cannot apply to Roster's internal keys under /roster/"],
+    [`/${'a'.repeat(1_023)}/`, PORTS, 'limited to 1024 bytes'],
   ])('is refused: %#', async (prefix, schema, rule) => {
     expect(await put(SCHEMAS + prefix, schema)).toEqual({ code: 3, text: expect.stringContaining(rule) });
   });
