@@ -25,7 +25,7 @@ export const version3: readonly Group[] = [
     load: async () => (await import('./v3/kv.ts')).addKvCommands,
   },
   {
-    commands: { txn: 'Runs compares and requests as one transaction' },
+    commands: { txn: 'Runs comparisons and requests in a single transaction' },
     load: async () => (await import('./v3/txn.ts')).addTxnCommand,
   },
   {
@@ -41,7 +41,7 @@ export const version3: readonly Group[] = [
     load: async () => (await import('./v3/member.ts')).addMemberCommands,
   },
   {
-    commands: { endpoint: 'Checks status, health and KV hash of endpoints' },
+    commands: { endpoint: 'Checks the status, health and KV hash of endpoints' },
     load: async () => (await import('./v3/endpoint.ts')).addEndpointCommands,
   },
   {
@@ -56,13 +56,13 @@ export const version3: readonly Group[] = [
   },
   {
     commands: {
-      snapshot: 'Saves, checks and restores snapshots of a member',
+      snapshot: 'Saves, verifies and restores member snapshots',
       hashkv: 'Prints the KV history hash of a snapshot file',
     },
     load: async () => (await import('./v3/snapshot.ts')).addSnapshotCommands,
   },
   {
-    commands: { migrate: 'Copies a running store to another one, Roster or etcd' },
+    commands: { migrate: 'Copies data between running Roster or etcd clusters' },
     load: async () => (await import('./migrate/command.ts')).addMigrateCommand,
   },
   {
@@ -70,7 +70,10 @@ export const version3: readonly Group[] = [
     load: async () => (await import('./v3/lock.ts')).addLockCommands,
   },
   {
-    commands: { auth: 'Enables, disables and shows authentication', user: 'Manages users and their roles' },
+    commands: {
+      auth: 'Enables or disables authentication and shows its status',
+      user: 'Manages users and their roles',
+    },
     load: async () => (await import('./v3/user.ts')).addUserCommands,
   },
   {
@@ -78,7 +81,7 @@ export const version3: readonly Group[] = [
     load: async () => (await import('./v3/role.ts')).addRoleCommands,
   },
   {
-    commands: { check: 'Checks properties of the cluster: performance, memory' },
+    commands: { check: 'Checks cluster performance and memory usage' },
     load: async () => (await import('./v3/check.ts')).addCheckCommands,
   },
   {
@@ -99,53 +102,53 @@ export const version3: readonly Group[] = [
 /** Commands that etcdctl does not have. */
 export const beyond: readonly Group[] = [
   {
-    commands: { history: 'Shows who changed keys, when, to what and why' },
+    commands: { history: 'Shows the change history of a key or prefix' },
     load: async () => (await import('./past/history.ts')).addHistoryCommand,
   },
   {
-    commands: { du: 'Counts keys and bytes below a prefix, by child' },
+    commands: { du: 'Shows key counts and sizes under a prefix, grouped by child' },
     load: async () => (await import('./keys/du.ts')).addExploreCommands,
   },
   {
-    commands: { diff: 'Compares two prefixes, a prefix with its past, or a folder with a prefix' },
+    commands: { diff: 'Compares a prefix with another prefix, an earlier revision or a directory' },
     load: async () => (await import('./apply/diff.ts')).addDiffCommand,
     failure: 2,
   },
   {
-    commands: { restore: 'Resets a key or a prefix to an older revision or time' },
+    commands: { restore: 'Restores a key or prefix to an earlier revision or time' },
     load: async () => (await import('./state/restore.ts')).addRestoreCommand,
   },
   {
-    commands: { export: 'Writes keys and values as readable JSON' },
+    commands: { export: 'Exports keys and values as human-readable JSON' },
     load: async () => (await import('./state/export.ts')).addExportCommand,
   },
   {
-    commands: { import: 'Writes the keys of an exported file to the store' },
+    commands: { import: 'Imports keys from a file created by export' },
     load: async () => (await import('./state/import.ts')).addImportCommand,
   },
   {
-    commands: { apply: 'Makes the keys of a prefix equal to the files of a folder' },
+    commands: { apply: 'Syncs a directory of files to the keys under a prefix' },
     load: async () => (await import('./apply/apply.ts')).addApplyCommand,
     failure: 1,
   },
   {
-    commands: { config: 'Publishes releases of a configuration, and shows its options' },
+    commands: { config: 'Manages configuration releases, schemas and secrets' },
     load: async () => (await import('./config/command.ts')).addConfigCommand,
   },
   {
-    commands: { backup: 'Saves verified snapshots in a folder, and deletes old ones' },
+    commands: { backup: 'Saves verified snapshots to a directory and prunes old ones' },
     load: async () => (await import('./backup/command.ts')).addBackupCommand,
   },
   {
-    commands: { top: 'Shows the load of each member continuously' },
+    commands: { top: 'Shows live load statistics for each member' },
     load: async () => (await import('./diagnose/top.ts')).addTopCommand,
   },
   {
-    commands: { failing: 'Shows which services and files fail, and why' },
+    commands: { failing: 'Lists failing services and files with their errors' },
     load: async () => (await import('./diagnose/failing.ts')).addFailingCommand,
   },
   {
-    commands: { doctor: 'Finds problems of a cluster and suggests remedies' },
+    commands: { doctor: 'Diagnoses cluster problems and suggests fixes' },
     load: async () => (await import('./diagnose/doctor.ts')).addDoctorCommand,
   },
 ];
@@ -174,21 +177,24 @@ export const version2: readonly Group[] = [
     offline: true,
   },
   {
-    commands: { 'cluster-health': 'Checks the health of the cluster', member: 'Lists, adds, removes members' },
+    commands: {
+      'cluster-health': 'Checks the health of the cluster',
+      member: 'Lists, adds, removes and updates members',
+    },
     load: async () => (await import('./v2/members.ts')).addMemberCommands,
     offline: true,
   },
   {
     commands: {
-      user: 'Adds users, grants and revokes their roles',
-      role: 'Adds roles, grants and revokes paths',
-      auth: 'Turns authentication on and off',
+      user: 'Manages users and their roles',
+      role: 'Manages roles and their permissions',
+      auth: 'Enables or disables authentication',
     },
     load: async () => (await import('./v2/auth.ts')).addAuthCommands,
     offline: true,
   },
   {
-    commands: { backup: 'Backs up a data directory', import: 'Imports a snapshot of etcd 0.4' },
+    commands: { backup: 'Backs up a data directory', import: 'Imports an etcd 0.4 snapshot' },
     load: async () => (await import('./v2/backup.ts')).addBackupCommands,
     offline: true,
   },

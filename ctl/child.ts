@@ -34,7 +34,8 @@ export async function runForChange(
   }
   const { ETCD_WATCH_VALUE: _, ...others } = variables;
   context.warn(
-    `ETCD_WATCH_VALUE cannot hold this value (${humanBytes(value.length)}): the command gets it\non standard input`,
+    `ETCD_WATCH_VALUE cannot hold this value (${humanBytes(value.length)}); passing it to the\n` +
+      'command on standard input',
   );
   return ended(context, start(context, command, others, value));
 }

@@ -11,7 +11,9 @@ export async function discovered(domain: string, name: string, insecure: boolean
   ]);
   const urls = [...secure, ...plain];
   if (urls.length > 0) return urls;
-  throw new CommandError(`no SRV records _etcd-client-ssl${suffix}._tcp or _etcd-client${suffix}._tcp in ${domain}`);
+  throw new CommandError(
+    `no SRV records found for _etcd-client-ssl${suffix}._tcp or _etcd-client${suffix}._tcp in ${domain}`,
+  );
 }
 
 async function records(service: string, scheme: string): Promise<string[]> {

@@ -75,7 +75,7 @@ function withoutApi(line: readonly string[]): { api: string | undefined; args: s
 
 function generationOf(text: string): Generation {
   if (text === '2' || text === '3') return Number(text) as Generation;
-  throw new CommandError(`there is no API ${JSON.stringify(text)}: --api and ETCDCTL_API are 2 or 3`);
+  throw new CommandError(`unsupported API version ${JSON.stringify(text)}: --api or ETCDCTL_API must be 2 or 3`);
 }
 
 function commandIndex(args: readonly string[]): number {

@@ -4,60 +4,69 @@ import { refusingPrefix } from '../lib/formats/schema/refusal.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:
-    'rosterctl doctor tells whether the quota or a disk is full; for the quota: compaction REV, defrag, alarm disarm, or raise --quota-backend-bytes',
-  Corrupt: 'rosterctl doctor names the member that differs: replace it',
-  UserEmpty: 'auth is on: give --user NAME[:PASSWORD], or ETCDCTL_USER',
-  AuthFailed: 'the user or the password is wrong',
-  PermissionDenied: 'rosterctl user get NAME --detail shows what a user may do',
-  NoLeader: 'is a majority of the members running? rosterctl doctor tells which are',
-  LeaderChanged: 'a new leader was elected meanwhile: try again',
-  Timeout: 'the cluster did not agree in time: rosterctl doctor tells why',
-  RequestTooLarge: 'split the request, or raise --max-request-bytes of the servers',
-  TooManyOps: 'split the transaction, or raise --max-txn-ops of the servers',
-  NotLeader: "give the leader's endpoint: see rosterctl endpoint status --cluster",
-  MemberBadURLs: 'write http://HOST:PORT',
-  MemberNotFound: 'rosterctl member list shows the members and their IDs',
-  MemberNotEnoughStarted: 'start the members that were added before, or remove them',
-  Unhealthy: 'wait until rosterctl endpoint health --cluster is fine, then try again',
-  RootRoleNotExist: 'rosterctl user grant-role root root',
-  RootUserNotExist: 'rosterctl user add root, then rosterctl user grant-role root root',
+    'run rosterctl doctor to see whether the quota or a disk is full; if it is the quota, run compaction REV, defrag and alarm disarm, or raise --quota-backend-bytes',
+  Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
+  UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER',
+  AuthFailed: 'check the username and password',
+  PermissionDenied: 'run rosterctl user get NAME --detail to list the permissions of a user',
+  NoLeader: 'the cluster may have lost quorum; run rosterctl doctor to see which members are running',
+  LeaderChanged: 'a new leader was elected during the request; try again',
+  Timeout: 'the cluster did not reach consensus in time; run rosterctl doctor to find the cause',
+  RequestTooLarge: 'split the request, or raise --max-request-bytes on the servers',
+  TooManyOps: 'split the transaction, or raise --max-txn-ops on the servers',
+  NotLeader: 'set --endpoints to the leader; run rosterctl endpoint status --cluster to find it',
+  MemberBadURLs: 'use the format http://HOST:PORT',
+  MemberNotFound: 'run rosterctl member list to see the member IDs',
+  MemberNotEnoughStarted: 'start or remove the previously added members first',
+  Unhealthy: 'wait until rosterctl endpoint health --cluster succeeds, then try again',
+  RootRoleNotExist: 'run rosterctl user grant-role root root',
+  RootUserNotExist: 'run rosterctl user add root, then rosterctl user grant-role root root',
 };
 
 /** Hints by message text, for errors without a code of their own. The first match is used. */
 const BY_TEXT: readonly (readonly [RegExp, string])[] = [
-  [/speaks TLS/, 'begin the endpoint with https://; a private authority needs --cacert'],
-  [/does not speak TLS/, 'begin the endpoint with http://'],
-  [/demands a client certificate/, 'give --cert and --key'],
-  [/extended key usage/, 'give a --cert made with the extended key usage clientAuth'],
-  [/refuses the client certificate: it /, 'give --cert and --key that are valid now'],
-  [/refuses the client certificate/, "give a --cert that the server's --trusted-ca-file has signed"],
-  [/certificate is for another name/, 'use a name that the certificate has in --endpoints'],
+  [/expects TLS/, 'use an https:// endpoint; for a private CA, also pass --cacert'],
+  [/does not use TLS/, 'use an http:// endpoint'],
+  [/requires a client certificate/, 'pass --cert and --key'],
+  [/extended key usage/, 'pass a --cert that has the clientAuth extended key usage'],
+  [/rejected the client certificate: it /, 'pass a currently valid certificate with --cert and --key'],
+  [/rejected the client certificate/, "pass a --cert signed by a CA in the server's --trusted-ca-file"],
+  [/certificate does not match the host/, 'set --endpoints to a hostname or address listed in the certificate'],
   [
     /not trusted: .*has expired/,
-    "renew the server's certificate, or that of its authority: members of Roster load changed files without a restart",
+    'renew the server certificate or its CA certificate; Roster members reload changed files without a restart',
   ],
-  [/not trusted: .*not yet valid/, 'compare the clocks of both machines: the certificate begins later'],
+  [/not trusted: .*not yet valid/, 'the certificate is not valid yet; check the clocks on both hosts'],
   [
     /not trusted: .*(?:signature failure|authority and subject key)/,
-    'the authority in --cacert has the same name but another key: get its new certificate',
+    'the CA in --cacert has the same name as the issuer but a different key; get the current CA certificate',
   ],
-  [/not trusted: .*revoked/, 'the certificate was revoked: give the server a new one'],
-  [/not trusted: .*purpose/, "the server's certificate needs the extended key usage serverAuth"],
-  [/not trusted: .*invalid CA/, 'the certificate that signed it is none of an authority (CA:TRUE)'],
+  [/not trusted: .*revoked/, 'the certificate has been revoked; issue a new server certificate'],
+  [/not trusted: .*purpose/, 'the server certificate must have the serverAuth extended key usage'],
+  [/not trusted: .*invalid CA/, 'the issuing certificate is not a CA certificate (it lacks CA:TRUE)'],
   [
     /not trusted: .*(?:key too small|md too weak)/,
-    'the certificate is too weak: make one with a longer key and SHA-256',
+    'the certificate is too weak; reissue it with a longer key and SHA-256',
   ],
-  [/TLS handshake: .*protocol version/, "both sides need a common TLS version: see the server's --tls-min-version"],
-  [/TLS handshake: .*handshake failure/, "both sides need a common cipher suite: see the server's --cipher-suites"],
-  [/certificate is not trusted/, "give --cacert with the authority of the server's certificate"],
-  [/does not belong to the client certificate/, 'give the --key that --cert was made with'],
+  [
+    /TLS handshake: .*protocol version/,
+    "the client and server have no TLS version in common; check the server's --tls-min-version",
+  ],
+  [
+    /TLS handshake: .*handshake failure/,
+    "the client and server have no cipher suite in common; check the server's --cipher-suites",
+  ],
+  [/certificate is not trusted/, 'pass --cacert with the CA that signed the server certificate'],
+  [/does not belong to the client certificate/, 'pass the --key that matches --cert'],
   [/certificate|in PEM form|self.signed|SSL|issuer|alert|unknown ca/i, 'check --cacert, --cert and --key'],
-  [/the login was slow/, "--command-timeout gives it more time; the servers' --bcrypt-cost needs it"],
-  [/no SRV|ENOTFOUND|EAI_AGAIN|Name resolution/i, 'check the host name in --endpoints'],
-  [/connect ENOENT/, 'there is no such socket: is the server running, and --endpoints right?'],
-  [/connect EACCES/, 'this user may not open the socket: run as its owner'],
-  [/ECONNREFUSED/, 'nothing listens there: is the server running, and --endpoints right?'],
+  [/authentication timed out/, 'increase --command-timeout; a high --bcrypt-cost on the servers slows authentication'],
+  [/no SRV|ENOTFOUND|EAI_AGAIN|Name resolution/i, 'check the hostname in --endpoints'],
+  [/connect ENOENT/, 'the socket does not exist; check that the server is running and that --endpoints is correct'],
+  [/connect EACCES/, 'you do not have permission to open the socket; run the command as its owner'],
+  [
+    /ECONNREFUSED/,
+    'nothing is listening at that address; check that the server is running and that --endpoints is correct',
+  ],
 ];
 
 /** The hint for `error`; undefined if there is none. */
@@ -69,13 +78,15 @@ export function remedy(error: RosterError): string | undefined {
   if (schema !== undefined) return schemaHint(schema);
   const told = BY_TEXT.find(([pattern]) => pattern.test(message));
   if (told !== undefined) return told[1];
-  if (status === GrpcStatus.UNIMPLEMENTED) return 'the server is older than this command';
-  if (status === GrpcStatus.UNAVAILABLE) return 'is the server running and within reach, and --endpoints right?';
+  if (status === GrpcStatus.UNIMPLEMENTED) return 'the server version is too old to support this command';
+  if (status === GrpcStatus.UNAVAILABLE) {
+    return 'check that the server is running and reachable, and that --endpoints is correct';
+  }
   if (status === GrpcStatus.DEADLINE_EXCEEDED) {
-    return 'rosterctl doctor tells why; --command-timeout gives it more time';
+    return 'run rosterctl doctor to find the cause, or increase --command-timeout';
   }
   return undefined;
 }
 
 export const schemaHint = (prefix: string): string =>
-  `the rules: rosterctl config schema ${prefix} (--delete removes them)`;
+  `run rosterctl config schema ${prefix} to view the schema (--delete removes it)`;

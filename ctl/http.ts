@@ -40,6 +40,6 @@ async function get(
   for await (const chunk of response) chunks.push(chunk as Buffer);
   const text = Buffer.concat(chunks).toString();
   if (response.statusCode !== 200)
-    throw new Error(`${endpoint}${path} answers ${response.statusCode}: ${text.slice(0, 200).trim()}`);
+    throw new Error(`${endpoint}${path} returned HTTP ${response.statusCode}: ${text.slice(0, 200).trim()}`);
   return { text, headers: response.headers };
 }

@@ -33,10 +33,10 @@ export function exactInput(args: readonly string[], env: Io['env'], platform = p
 
 function refused(text: string): never {
   const failure = new CommandError(
-    `${goQuote(text)} may have had bytes that are not UTF-8, which this system does not pass on`,
+    `${goQuote(text)} may have contained non-UTF-8 bytes, which this platform does not preserve`,
     Exit.BAD_ARGUMENTS,
   );
-  failure.hint = String.raw`rosterctl txn reads keys and values from standard input: put "k\xff" "\ufffd"`;
+  failure.hint = String.raw`pass the key and value to rosterctl txn on standard input instead: put "k\xff" "\ufffd"`;
   throw failure;
 }
 
@@ -73,7 +73,7 @@ export function expectText(text: string): string {
   if (!/\p{Surrogate}/u.test(text)) return text;
   const shown = goQuote(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text);
   throw new CommandError(
-    `${shown} is not UTF-8: only keys and values of API 3 can have such bytes`,
+    `${shown} is not valid UTF-8: only v3 API keys and values can contain arbitrary bytes`,
     Exit.BAD_ARGUMENTS,
   );
 }

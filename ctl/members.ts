@@ -60,17 +60,22 @@ function checkIdentity(members: readonly Listed[], { name, urls }: Candidate): v
     error.hint = hint;
     return error;
   };
-  if (/[,=]/.test(name)) throw refused('a member name has no comma and no =', '--initial-cluster could not contain it');
+  if (/[,=]/.test(name)) {
+    throw refused('a member name cannot contain "," or "="', '--initial-cluster uses these characters as separators');
+  }
   const twin = members.find((one) => one.name === name);
   if (twin !== undefined) {
-    throw refused(`member ${twin.id} has the name ${name} already`, 'choose another name, or remove that member first');
+    throw refused(`member ${twin.id} is already named ${name}`, 'choose a different name, or remove that member first');
   }
   // The cluster itself refuses the same text.
   const taken = new Map(members.flatMap((one) => one.peerURLs.map((url) => [plain(url), { one, url }] as const)));
   for (const url of urls) {
     const other = taken.get(plain(url));
     if (other === undefined || other.url === url) continue;
-    throw refused(`${url} is the address of member ${other.one.name || other.one.id}`, 'give each member its own port');
+    throw refused(
+      `${url} is already used by member ${other.one.name || other.one.id}`,
+      'give each member its own port',
+    );
   }
 }
 
@@ -87,7 +92,7 @@ function separation(members: readonly Listed[], { name, urls }: Candidate): Comm
   const other = first.name || first.id;
   if (near) {
     const error = new CommandError(`member ${other} cannot reach ${name} at ${urls.join(',')}`, Exit.BAD_ARGUMENTS);
-    error.hint = `give the address of its machine: --peer-urls=http://ADDRESS:2380\n${ONE_MACHINE}`;
+    error.hint = `use an address that other hosts can reach: --peer-urls=http://ADDRESS:2380\n${ONE_MACHINE}`;
     return error;
   }
   const error = new CommandError(
@@ -98,14 +103,18 @@ function separation(members: readonly Listed[], { name, urls }: Candidate): Comm
     const url = reachable(one);
     return [
       `  rosterctl member update ${one.id} --peer-urls=${url}`,
-      `  and restart ${one.name || one.id} with --listen-peer-urls=${url}`,
+      `  then restart ${one.name || one.id} with --listen-peer-urls=${url}`,
     ];
   });
-  error.hint = ['first give it an address that other machines reach:', ...steps, ONE_MACHINE].join('\n');
+  error.hint = [
+    'first move each loopback-only member to an address that other hosts can reach:',
+    ...steps,
+    ONE_MACHINE,
+  ].join('\n');
   return error;
 }
 
-const ONE_MACHINE = 'If all members are on one machine, give --force.';
+const ONE_MACHINE = 'If all members run on the same host, pass --force.';
 
 /** Only the same machine reaches these. */
 function isLocal(url: string): boolean {
@@ -129,7 +138,7 @@ async function warnOfUnknownHosts(context: Context, urls: readonly string[]): Pr
     (await lookup(host).then(
       () => false,
       (error: NodeJS.ErrnoException) => error.code === 'ENOTFOUND',
-    )) && context.warn(`this machine does not know the host ${host}: do all members?`);
+    )) && context.warn(`cannot resolve ${host} from this host; make sure that every member can resolve it`);
   await Promise.race([Promise.all([...hosts].map(unknown)), sleep(RESOLVE_MS, context.io.signal)]);
 }
 

@@ -6,7 +6,10 @@ import { parseListenAddress } from '../lib/http/address.ts';
 import { listenHttp } from '../lib/http/listener.ts';
 import { CommandError, type Context, Exit } from './context.ts';
 
-export const LISTEN_FLAG = ['--listen <address>', 'serve /health and /metrics, such as 127.0.0.1:9380'] as const;
+export const LISTEN_FLAG = [
+  '--listen <address>',
+  'serve /health and /metrics on this address, such as 127.0.0.1:9380',
+] as const;
 
 /** Runs `work` with a tracker for `reader`. `address` is the value of `--listen`. */
 export async function withMonitor(
@@ -28,7 +31,7 @@ export async function withMonitor(
 function listen(text: string, reader: string, tracker: FreshnessTracker): ReturnType<typeof listenHttp> {
   const address = parseListenAddress(text);
   if (address === undefined) {
-    throw new CommandError(`--listen: ${text} is not an address; use host:port or a socket path`, Exit.BAD_ARGUMENTS);
+    throw new CommandError(`--listen: invalid address ${text}; use host:port or a socket path`, Exit.BAD_ARGUMENTS);
   }
   const listening = listenHttp((request, response) => {
     const readers = { [reader]: tracker.freshness };
@@ -39,7 +42,7 @@ function listen(text: string, reader: string, tracker: FreshnessTracker): Return
     };
     if (path === '/health') send(200, 'application/json', `${JSON.stringify(reportHealth(url, readers))}\n`);
     else if (path === '/metrics') send(200, 'text/plain; version=0.0.4', formatFreshnessMetrics(readers));
-    else send(404, 'text/plain', 'not found; available are /health and /metrics\n');
+    else send(404, 'text/plain', 'not found; use /health or /metrics\n');
   }, address);
   return listening.catch((error: unknown) => {
     throw new CommandError(`--listen: ${messageOf(error)}`);

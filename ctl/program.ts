@@ -43,7 +43,7 @@ export async function fullProgram(groups: readonly Group[], context: Context): P
 
 function bareProgram({ io }: Context): Command {
   return new Command('rosterctl')
-    .description('Command-line client for Roster and any store compatible with etcd')
+    .description('Command-line client for Roster and other etcd-compatible stores')
     .exitOverride()
     .helpCommand(false)
     .configureHelp({ showGlobalOptions: false })
@@ -73,10 +73,10 @@ async function addGlobals(program: Command, context: Context, choice: Choice, gr
 
 /** Only added below the list of all commands. */
 function topHelp({ command }: { command: Command }): string {
-  if (command.parent !== null) return '\nrosterctl options lists the flags that every command has.';
+  if (command.parent !== null) return '\nRun "rosterctl options" to list the global flags.';
   return `
-Global flags: rosterctl options.
-Commands of etcd's v2 API (set, ls, mk, ...): rosterctl --api 2 --help.
+Run "rosterctl options" to list the global flags.
+Run "rosterctl --api 2 --help" to list the etcd v2 commands (set, ls, mk, ...).
 
 Examples:
   $ rosterctl put /app/port 8080

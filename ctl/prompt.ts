@@ -9,7 +9,7 @@ const silent = () => new Writable({ write: (_chunk, _encoding, done) => done() }
 /** Reads a hidden line. Rejects with a CommandError if there is no terminal. */
 export function askSecret(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) {
-    const why = 'failed to ask password: standard input is no terminal (give user:password, or --interactive=false)';
+    const why = 'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
     return Promise.reject(new CommandError(why, Exit.BAD_ARGUMENTS));
   }
   io.stderr.write(question);
@@ -19,12 +19,12 @@ export function askSecret(io: Io, question: string): Promise<string> {
     reader.once('line', (line) => {
       answered = true;
       reader.close();
-      if (line.includes(REPLACEMENT)) reject(new CommandError('the password is not UTF-8', Exit.BAD_ARGUMENTS));
+      if (line.includes(REPLACEMENT)) reject(new CommandError('the password is not valid UTF-8', Exit.BAD_ARGUMENTS));
       else resolve(line);
     });
     reader.once('close', () => {
       io.stderr.write('\n');
-      if (!answered) reject(new CommandError('no password was given', Exit.INTERRUPTED));
+      if (!answered) reject(new CommandError('no password was entered', Exit.INTERRUPTED));
     });
     reader.once('SIGINT', () => reader.close());
   });

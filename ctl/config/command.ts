@@ -39,7 +39,7 @@ interface ShowFlags {
 }
 
 export function addConfigCommand(program: Command, context: Context): void {
-  const config = program.command('config').description('Publishes releases of a configuration, and shows its options');
+  const config = program.command('config').description('Manages configuration releases, schemas and secrets');
   addPublishCommand(config, context);
   addStatusCommand(config, context);
   addSchemaCommand(config, context);
@@ -47,9 +47,9 @@ export function addConfigCommand(program: Command, context: Context): void {
   config
     .command('show [args...]')
     .usage('<prefix>... [options]')
-    .description('Merges prefixes; an option of a later one overrides those of earlier ones')
-    .option('--origin', 'show which prefix each value comes from, and which ones it overrides')
-    .option('--rev <n>', 'revision to read at; 0 for the current one', integer('rev'), 0)
+    .description('Shows the merged configuration of one or more prefixes; later prefixes take precedence')
+    .option('--origin', 'show the source prefix of each value and the prefixes it overrides')
+    .option('--rev <n>', 'revision to read at; 0 for the latest', integer('rev'), 0)
     .option('--at <time>', AT_TEXT)
     .addHelpText(
       'after',
@@ -62,12 +62,12 @@ Examples:
 }
 
 async function show(context: Context, args: readonly string[], flags: ShowFlags): Promise<void> {
-  if (args.length === 0) throw new CommandError('config show needs at least one prefix', Exit.BAD_ARGUMENTS);
+  if (args.length === 0) throw new CommandError('config show requires at least one prefix', Exit.BAD_ARGUMENTS);
   const releases = await Promise.all(args.map((arg) => releaseAt(context, arg)));
   const layers = args.map((arg, i) => releases[i]?.prefix ?? folderOf({ prefix: arg, separator: '/' }));
   const released = new Map(releases.flatMap((release) => (release === undefined ? [] : [[release.prefix, release]])));
   const options = await readOptions(context, layers, await revisionFor(context, flags.at, flags.rev), released);
-  if (options.length === 0) context.warn(`there are no options below ${layers.map(shownKey).join(' and ')}`);
+  if (options.length === 0) context.warn(`no options found under ${layers.map(shownKey).join(' or ')}`);
   const rows = options.map(({ key, value, layers: sources }) => {
     const [origin, ...overridden] = sources.map((layer) => byteStringToUtf8(layer)).reverse();
     return { key, value, origin: origin!, overridden };

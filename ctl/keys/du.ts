@@ -18,8 +18,8 @@ const PREVIEW_CHARACTERS = 60;
 export function addExploreCommands(program: Command, context: Context): void {
   takesBytes(program.command('du [args...]'))
     .usage('[options] [prefix]')
-    .description('Counts keys and bytes below a prefix, by child')
-    .option('--separator <text>', 'separator between the parts of a key', '/')
+    .description('Shows key counts and sizes under a prefix, grouped by child')
+    .option('--separator <text>', 'separator between key segments', '/')
     .option('--rev <n>', 'revision to read at', integer('rev'), 0)
     .option('--at <time>', AT_TEXT)
     .addHelpText('after', '\nExamples:\n  $ rosterctl du\n  $ rosterctl du /services -w table')
@@ -40,7 +40,7 @@ interface Sum {
 }
 
 async function du(context: Context, args: readonly string[], flags: DuFlags): Promise<void> {
-  if (args.length > 1) throw new CommandError('du takes one prefix', Exit.BAD_ARGUMENTS);
+  if (args.length > 1) throw new CommandError('du accepts at most one prefix', Exit.BAD_ARGUMENTS);
   const prefix = folderOf({ prefix: args[0] ?? '', separator: flags.separator });
   const separator = textToByteString(flags.separator);
   const revision = await revisionFor(context, flags.at, flags.rev);
@@ -67,7 +67,7 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
   }
   const rows = [...sums.values(), total];
   printListing(context, {
-    head: ['prefix', 'keys', 'keys size', 'values size'],
+    head: ['prefix', 'keys', 'key size', 'value size'],
     rows: rows.map(({ name, keys, keyBytes, valueBytes }) => [
       name,
       String(keys),
@@ -89,5 +89,5 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
 /** The start of a value, quoted. */
 export function preview(value: Uint8Array): string {
   const text = goQuote(value);
-  return text.length <= PREVIEW_CHARACTERS ? text : `${text.slice(0, PREVIEW_CHARACTERS)}... (${value.length} octets)`;
+  return text.length <= PREVIEW_CHARACTERS ? text : `${text.slice(0, PREVIEW_CHARACTERS)}... (${value.length} bytes)`;
 }

@@ -23,5 +23,5 @@ export async function readRecords<T>(
 }
 
 export function warnOfInvalidRecord(context: Context, key: ByteString): void {
-  context.warnOnce(`Warning: skipped the invalid record ${shownKey(key)}`);
+  context.warnOnce(`Warning: skipped invalid record ${shownKey(key)}`);
 }

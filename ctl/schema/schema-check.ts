@@ -67,9 +67,9 @@ export class Misfits {
     for (const line of [...this.#lines, ...more]) io.stderr.write(`! ${line}\n`);
   }
 
-  /** Such as `2 values do not fit`. */
+  /** Such as `2 values do not match`. */
   get summary(): string {
-    return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not fit`;
+    return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not match`;
   }
 
   #inTime(check: () => string | undefined, bytes: number): string | undefined {
@@ -97,8 +97,8 @@ export async function refuseMisfits(context: Context, changes: readonly Change[]
     if (misfits.count === 0) continue;
     misfits.show(context);
     const name = shownKey(prefix);
-    const failure = new CommandError(`${misfits.summary} the schema of ${name}: nothing was changed`);
-    failure.hint = isWayBack ? `first remove the schema: rosterctl config schema ${name} --delete` : schemaHint(name);
+    const failure = new CommandError(`${misfits.summary} the schema for ${name}; nothing was changed`);
+    failure.hint = isWayBack ? `remove the schema first: rosterctl config schema ${name} --delete` : schemaHint(name);
     throw failure;
   }
 }
@@ -118,7 +118,7 @@ function parsed(prefix: ByteString, stored: Uint8Array): Schema {
     return Schema.parse(Buffer.from(stored).toString(), KEY_SYNTAX);
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error;
-    const failure = new CommandError(`the schema of ${shownKey(prefix)} is not valid: ${error.message}`);
+    const failure = new CommandError(`the schema for ${shownKey(prefix)} is invalid: ${error.message}`);
     failure.hint = schemaHint(shownKey(prefix));
     throw failure;
   }

@@ -12,11 +12,11 @@ import { readLimited } from '../limited-input.ts';
 
 /** Comments and indentation are not stored, so a file may be larger than a schema. */
 const FILE_BYTES_MAX = 16 * SCHEMA_BYTES_MAX;
-const TOO_LARGE = `a schema has at most ${SCHEMA_BYTES_MAX / 1024} KiB: give the folders below schemas of their own`;
+const TOO_LARGE = `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB; use separate schemas for nested prefixes`;
 
 const FILE_ERRORS: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file; name the prefix first, then the file',
-  EISDIR: 'this is a folder; name the file of the schema',
+  ENOENT: 'no such file; specify the prefix first, then the file',
+  EISDIR: 'is a directory; specify a schema file',
 };
 
 /** `text` is the JSON to store. */
@@ -44,5 +44,5 @@ function withRules(schema: Schema): Schema {
     schema.root;
   const rules = [properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items];
   if (rules.some((rule) => rule !== undefined)) return schema;
-  throw new Error('it has no rule for any key; name them as in {"properties": {"port": {"type": "integer"}}}');
+  throw new Error('the schema defines no keys; for example, use {"properties": {"port": {"type": "integer"}}}');
 }

@@ -28,16 +28,17 @@ interface SchemaFlags {
 export function addSchemaCommand(config: Command, context: Context): void {
   takesBytes(config.command('schema [args...]'), { args: [0, 1] })
     .usage('[<prefix> [<file>]] [options]')
-    .description('Sets or shows the JSON Schema that values below a prefix must fit')
-    .option('--plan', 'check the values and set nothing; exit code 2 for a new schema')
+    .description('Sets or shows the JSON Schema that validates values under a prefix')
+    .option('--plan', 'validate existing values without making changes; exits with 2 if the schema would change')
     .option('--delete', 'remove the schema')
-    .option('--force', 'set it also where services register')
+    .option('--force', 'set the schema even on a prefix where services register')
     .addHelpText(
       'after',
       `
-The store refuses every write that does not fit, from any client. A key is one
-of the schema's properties, and a folder an object with more of them. The file
-is JSON or YAML; - is standard input. Without a prefix, lists all schemas.
+The cluster rejects writes that do not match the schema, from any client. Each
+key maps to a schema property, and each nested prefix maps to an object. The
+file can be JSON or YAML; use - to read standard input. Omit the prefix to list
+all prefixes that have a schema.
 
 Examples:
   $ rosterctl config schema /config/web/ schema.json
@@ -52,7 +53,7 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
   const [name, file] = args;
   const deletes = flags.delete === true;
   if (args.length > 2 || (deletes && args.length !== 1) || (!deletes && flags.plan === true && file === undefined)) {
-    throw new CommandError('config schema takes a prefix, and a file or --delete', Exit.BAD_ARGUMENTS);
+    throw new CommandError('config schema expects a prefix followed by either a file or --delete', Exit.BAD_ARGUMENTS);
   }
   if (name === undefined) return list(context);
   const prefix = folderOf({ prefix: name, separator: '/' });
@@ -63,13 +64,13 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
   else if (flags.plan === true) planned(context);
   else {
     await context.client.deleteRange({ key: formatSchemaKey(prefix) }, context.call);
-    context.print(`Deleted the schema of ${shownKey(prefix)}.`);
+    context.print(`Deleted the schema for ${shownKey(prefix)}.`);
   }
 }
 
 async function list(context: Context): Promise<void> {
   const prefixes = await schemaPrefixes(context);
-  if (prefixes.size === 0) context.warn('no prefix has a schema');
+  if (prefixes.size === 0) context.warn('no schemas found');
   for (const prefix of prefixes) context.print(shownKey(prefix));
 }
 
@@ -77,7 +78,7 @@ async function noSchema(context: Context, prefix: ByteString): Promise<CommandEr
   const failure = new CommandError(`${shownKey(prefix)} has no schema`);
   // The user may lack the permission to list all schemas.
   const outer = findSchemaPrefix(prefix, await schemaPrefixes(context).catch(() => new Set()));
-  if (outer !== undefined) failure.hint = `the schema of ${shownKey(outer)} applies to it`;
+  if (outer !== undefined) failure.hint = `this prefix inherits the schema for ${shownKey(outer)}`;
   return failure;
 }
 
@@ -95,29 +96,31 @@ async function set(context: Context, prefix: ByteString, file: string, flags: Sc
   if (flags.force !== true) refuseAtServices(prefix, before.leased);
   if (before.misfits.count > 0) {
     before.misfits.show(context);
-    const failure = new CommandError(`${before.misfits.summary}: the schema was not set`);
-    failure.hint = 'change these values first, or the schema';
+    const failure = new CommandError(`cannot set the schema: ${before.misfits.summary}`);
+    failure.hint = 'fix these values or adjust the schema, then try again';
     throw failure;
   }
   context.print(fitText(before.values));
   const stored = await storedSchema(context, prefix);
-  if (stored !== undefined && bytesEqual(stored, text)) return context.print(`${name} has this schema already.`);
+  if (stored !== undefined && bytesEqual(stored, text)) return context.print(`${name} already has this schema.`);
   if (flags.plan === true) return planned(context);
   await context.client.put(fromByteString(formatSchemaKey(prefix)), text, context.call);
   context.print(
     (await storeChecks(context))
-      ? `From now on, the store checks each write below ${name}.`
-      : 'This store cannot check writes. From now on, config publish and apply do.',
+      ? `Schema set. The cluster now validates every write under ${name}.`
+      : 'Schema set. This cluster cannot validate writes, so only config publish and\napply enforce the schema.',
   );
   const { misfits } = await checkValues(context, prefix, schema, before.revision + 1);
   if (misfits.count === 0) return;
   misfits.show(context);
-  throw new CommandError(`the schema is set, but others wrote meanwhile: ${misfits.summary}`);
+  throw new CommandError(
+    `the schema was set, but other clients wrote invalid values in the meantime: ${misfits.summary}`,
+  );
 }
 
 function fitText(values: number): string {
-  if (values === 0) return 'There are no values yet.';
-  return values === 1 ? 'The only value fits.' : `All ${plural(values, 'value')} fit.`;
+  if (values === 0) return 'No existing values to validate.';
+  return values === 1 ? 'The existing value is valid.' : `All ${plural(values, 'value')} are valid.`;
 }
 
 /** Checks the values that were written at revision `since` or later, except those below a nearer schema. */
@@ -147,9 +150,12 @@ function refuseAtServices(prefix: ByteString, leased: ByteString | undefined): v
   const known = SERVICE_PREFIXES.find((one) => prefix.startsWith(one));
   if (known === undefined && leased === undefined) return;
   const sign =
-    known === undefined ? `${shownKey(leased!)} has a lease, as services do` : `services register below ${known}`;
-  const failure = new CommandError(`${sign}: the schema was not set`);
-  failure.hint = 'one service that does not fit stops all registrations of its host; --force sets it anyway';
+    known === undefined
+      ? `${shownKey(leased!)} has a lease, so it may be a service registration`
+      : `services register under ${known}`;
+  const failure = new CommandError(`cannot set the schema: ${sign}`);
+  failure.hint =
+    'one service that fails validation blocks all registrations from its node; pass --force to set the schema anyway';
   throw failure;
 }
 

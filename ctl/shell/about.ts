@@ -20,7 +20,7 @@ export function addAboutCommands(program: Command, context: Context): void {
     .command('options')
     .description('Lists the global flags')
     .action(() => {
-      context.print('The following options can be passed to any command, or given as ETCDCTL_<NAME>:\n');
+      context.print('The following options can be passed to any command, or set as ETCDCTL_<NAME>:\n');
       const options = globalOptions();
       const width = Math.max(...options.map(({ flags }) => flags.length));
       for (const { flags, description, defaultValue } of options) {
@@ -47,7 +47,7 @@ Examples:
       ]);
       const shell = SHELLS.find((name) => name === args[0]);
       if (args.length !== 1 || shell === undefined) {
-        throw new CommandError(`completion needs one argument: ${SHELLS.join(', ')}`, Exit.BAD_ARGUMENTS);
+        throw new CommandError(`completion requires one of these shells: ${SHELLS.join(', ')}`, Exit.BAD_ARGUMENTS);
       }
       context.io.stdout.write(await completion(shell, context));
     });

@@ -17,7 +17,7 @@ interface User {
 }
 
 export function addAuthCommands(program: Command, context: Context): void {
-  const user = program.command('user').description('Adds users, grants and revokes their roles');
+  const user = program.command('user').description('Manages users and their roles');
   const one = (parent: Command, name: string, usage: string, text: string) =>
     parent.command(`${name} [args...]`).usage(usage).description(text);
   one(user, 'add', '<user>', 'Adds a new user').action((args: string[]) => addUser(context, args));
@@ -25,7 +25,7 @@ export function addAuthCommands(program: Command, context: Context): void {
   one(user, 'list', '', 'Lists all current users').action((args: string[]) => listUsers(context, args));
   one(user, 'remove', '<user>', 'Removes a user').action((args: string[]) => removeUser(context, args));
   for (const verb of ['grant', 'revoke'] as const) {
-    one(user, verb, '--roles <list> <user>', `${verb === 'grant' ? 'Grants' : 'Revokes'} roles of a user`)
+    one(user, verb, '--roles <list> <user>', verb === 'grant' ? 'Grants roles to a user' : 'Revokes roles from a user')
       .option(
         '--roles <list>',
         'list of roles to grant or revoke',
@@ -34,9 +34,9 @@ export function addAuthCommands(program: Command, context: Context): void {
       )
       .action((args: string[], flags: { roles: string[] }) => changeRoles(context, verb, args, flags.roles));
   }
-  one(user, 'passwd', '<user>', 'Changes password of a user').action((args: string[]) => passwd(context, args));
+  one(user, 'passwd', '<user>', 'Changes the password of a user').action((args: string[]) => passwd(context, args));
   addRoles(program, context);
-  const auth = program.command('auth').description('Turns authentication on and off');
+  const auth = program.command('auth').description('Enables or disables authentication');
   auth
     .command('enable')
     .description('Enables authentication')
@@ -131,7 +131,7 @@ interface PermissionFlags {
 }
 
 function addRoles(program: Command, context: Context): void {
-  const role = program.command('role').description('Adds roles, grants and revokes paths');
+  const role = program.command('role').description('Manages roles and their permissions');
   const one = (name: string, usage: string, text: string) =>
     role.command(`${name} [args...]`).usage(usage).description(text);
   one('add', '<role>', 'Adds a new role').action(async (args: string[]) => {
@@ -153,9 +153,9 @@ function addRoles(program: Command, context: Context): void {
     context.print(`Role ${name} removed`);
   });
   for (const verb of ['grant', 'revoke'] as const) {
-    const does = verb === 'grant' ? 'Grants' : 'Revokes';
-    one(verb, '--path <path> --read|--write|--readwrite <role>', `${does} path matches of a role`)
-      .option('--path <path>', 'path of the permission; may end with the wildcard *', '')
+    const description = verb === 'grant' ? 'Grants a role access to a path' : "Revokes a role's access to a path";
+    one(verb, '--path <path> --read|--write|--readwrite <role>', description)
+      .option('--path <path>', 'key path that the permission applies to; can end with the * wildcard', '')
       .option('--read', 'read-only access')
       .option('--write', 'write-only access')
       .option('--readwrite', 'read-write access')

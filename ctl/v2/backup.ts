@@ -21,26 +21,26 @@ const TTL_SECONDS_MIN = 300;
 export function addBackupCommands(program: Command, context: Context): void {
   program
     .command('backup')
-    .description('Backs up the data directory of a member that is not running')
-    .option('--data-dir <dir>', 'the data directory', '')
-    .option('--backup-dir <dir>', 'directory of the copy; must be empty or missing', '')
+    .description('Backs up the data directory of a stopped member')
+    .option('--data-dir <dir>', 'data directory to back up', '')
+    .option('--backup-dir <dir>', 'destination directory; must be empty or not exist', '')
     .option('--with-v3', 'accepted for compatibility: all keys are always included')
     .addHelpText(
       'after',
-      '\nThe copy is started as a new cluster of one:\n  $ roster serve --data-dir DIR --force-new-cluster',
+      '\nTo start a new single-member cluster from the backup:\n  $ roster serve --data-dir DIR --force-new-cluster',
     )
     .action((flags: { dataDir: string; backupDir: string }) => backup(context, flags));
   program
     .command('import')
-    .description('Imports a snapshot of etcd 0.4')
-    .requiredOption('--snap <file>', 'path of the snapshot')
-    .option('--hidden <key>', 'hidden directory to import as well', (text, all: string[]) => [...all, text], [])
+    .description('Imports an etcd 0.4 snapshot')
+    .requiredOption('--snap <file>', 'path to the snapshot file')
+    .option('--hidden <key>', 'hidden directory to include in the import', (text, all: string[]) => [...all, text], [])
     .option('-c <n>', 'number of concurrent clients', integer('c'), 10)
     .action((flags: ImportFlags) => importSnapshot(context, flags));
 }
 
 async function backup(context: Context, flags: { dataDir: string; backupDir: string }): Promise<void> {
-  if (flags.dataDir === '' || flags.backupDir === '') throw badArguments('--data-dir and --backup-dir are needed');
+  if (flags.dataDir === '' || flags.backupDir === '') throw badArguments('--data-dir and --backup-dir are required');
   const { backupDataDir } = await import('../../server/storage/snapshot/backup.ts');
   try {
     await backupDataDir(flags.dataDir, flags.backupDir);
@@ -52,14 +52,14 @@ async function backup(context: Context, flags: { dataDir: string; backupDir: str
 }
 
 async function importSnapshot(context: Context, flags: ImportFlags): Promise<void> {
-  if (flags.c < 1 || flags.c > CLIENTS_MAX) throw badArguments(`-c is 1 to ${CLIENTS_MAX}`);
+  if (flags.c < 1 || flags.c > CLIENTS_MAX) throw badArguments(`-c must be between 1 and ${CLIENTS_MAX}`);
   const text = await readFile(flags.snap, 'utf8').catch(() => {
     throw new PlainError(`cannot read snapshot file ${flags.snap}`, Exit2.BAD_ARGUMENTS);
   });
   const entries = entriesOf(text, flags.hidden, Date.now());
   if (entries === undefined) {
     throw new PlainError(
-      `cannot recover the snapshot file: ${flags.snap} is no snapshot of etcd 0.4`,
+      `cannot recover the snapshot file: ${flags.snap} is not an etcd 0.4 snapshot`,
       Exit2.BAD_ARGUMENTS,
     );
   }

@@ -53,20 +53,23 @@ export function addGlobals2(program: Command, context: Context): void {
     .option('--debug', 'output cURL commands which can be used to reproduce the request')
     .option('--no-sync', "don't synchronize cluster information before sending request")
     .option('-o, --output <format>', 'output response in the given format (simple, extended or json)', 'simple')
-    .option('-D, --discovery-srv <domain>', 'look up the endpoints in the SRV records of a domain')
-    .option('--insecure-discovery', 'accept SRV records of servers without TLS')
-    .addOption(new Option('-C, --peers <list>', 'old name of --endpoints').hideHelp())
-    .addOption(new Option('--endpoint <list>', 'old name of --endpoints').hideHelp())
-    .option('--endpoints <list>', `addresses of the members, separated by commas (default: ${DEFAULT_ENDPOINTS})`)
-    .option('--cert-file <file>', 'client certificate')
-    .option('--key-file <file>', 'private key of the client certificate')
-    .option('--ca-file <file>', "certificate authorities that the server's certificate is checked against")
-    .option('-u, --username <name:password>', 'user; asks for a missing password')
-    .option('--timeout <duration>', 'time limit of a request', '2s')
-    .option('--total-timeout <duration>', 'time limit of a command, except for watches', '5s')
-    .option('-m, --message <why>', 'reason of a write, in one line: rosterctl history shows it')
-    .option('--author <name>', 'name given with writes, unless you log in (default: user@host)')
-    .addHelpText('after', `\nFlags can be variables:\n  ${Object.values(VARIABLES).join('\n  ')}`)
+    .option('-D, --discovery-srv <domain>', 'domain to query for SRV records that list the endpoints')
+    .option('--insecure-discovery', 'accept SRV records for non-TLS endpoints')
+    .addOption(new Option('-C, --peers <list>', 'alias for --endpoints').hideHelp())
+    .addOption(new Option('--endpoint <list>', 'alias for --endpoints').hideHelp())
+    .option('--endpoints <list>', `comma-separated member addresses (default: ${DEFAULT_ENDPOINTS})`)
+    .option('--cert-file <file>', 'TLS client certificate file')
+    .option('--key-file <file>', 'private key file for --cert-file')
+    .option('--ca-file <file>', 'CA bundle used to verify the server certificate')
+    .option('-u, --username <name:password>', 'username; prompts if the password is omitted')
+    .option('--timeout <duration>', 'timeout for each request', '2s')
+    .option('--total-timeout <duration>', 'timeout for the whole command (except watches)', '5s')
+    .option('-m, --message <why>', 'one-line reason for the change, shown by rosterctl history')
+    .option('--author <name>', 'author recorded for unauthenticated writes (default: user@host)')
+    .addHelpText(
+      'after',
+      `\nFlags can also be set with these environment variables:\n  ${Object.values(VARIABLES).join('\n  ')}`,
+    )
     .hook('preAction', async () => {
       context.store2 = await storeOf(program, context);
     });
@@ -81,7 +84,7 @@ async function storeOf(program: Command, context: Context): Promise<Store2> {
   for (const value of Object.values(flags)) if (typeof value === 'string') expectText(value);
   const { output } = flags;
   if (output !== 'simple' && output !== 'extended' && output !== 'json') {
-    throw badArguments(`there is no output format ${JSON.stringify(output)}: simple, extended or json`);
+    throw badArguments(`unsupported output format ${JSON.stringify(output)}: use simple, extended or json`);
   }
   return new Store2(context, {
     endpoints: await endpointsOf(flags),
@@ -100,7 +103,7 @@ async function storeOf(program: Command, context: Context): Promise<Store2> {
 function duration(text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
-  throw badArguments(`there is no duration ${JSON.stringify(text)}: 2s, 500ms, 1m30s are some`);
+  throw badArguments(`invalid duration ${JSON.stringify(text)}: use a value such as 500ms, 2s or 1m30s`);
 }
 
 function tlsOf({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {

@@ -56,9 +56,9 @@ export function keyError(reply: Reply2): Error {
   const outdated = errorCode === EVENT_INDEX_CLEARED;
   const text = `${errorCode}: ${message} (${cause ?? ''}) [${index ?? 0}]`;
   const error = failure(errorCode === undefined ? reply.text.trim() : text, Exit2.SERVER_ERROR);
-  if (errorCode === UNAUTHORIZED) error.hint = 'give --username NAME[:PASSWORD], or ETCDCTL_USERNAME';
+  if (errorCode === UNAUTHORIZED) error.hint = 'pass --username NAME[:PASSWORD] or set ETCDCTL_USERNAME';
   if (outdated)
-    error.hint = `that is too long ago to be remembered; the store is at index ${index}: --after-index ${index}`;
+    error.hint = `that index is no longer in the event history; to watch from now on, pass --after-index ${index}`;
   return error;
 }
 

@@ -7,7 +7,7 @@ import { checkMovedMember, checkNewMember, initialCluster, listenUrls } from '..
 import { Exit2, failure } from './exit.ts';
 import { json, type Member2, messageOf } from './store.ts';
 
-const FORCE = ['--force', 'even if it seems that the members cannot reach each other'] as const;
+const FORCE = ['--force', 'proceed even if the members appear unable to reach each other'] as const;
 const HEALTH_PAUSE_MS = 10_000;
 
 export function addMemberCommands(program: Command, context: Context): void {
@@ -16,7 +16,7 @@ export function addMemberCommands(program: Command, context: Context): void {
     .description('Checks the health of the cluster')
     .option('-f, --forever', 'check the health every 10 seconds until interrupted')
     .action((flags: { forever?: boolean }) => clusterHealth(context, flags.forever === true));
-  const member = program.command('member').description('Lists, adds, removes members');
+  const member = program.command('member').description('Lists, adds, removes and updates members');
   const verb = (name: string, usage: string, text: string) =>
     member.command(`${name} [args...]`).usage(usage).description(text);
   verb('list', '', 'Enumerates existing cluster members').action((args: string[]) => list(context, args));
@@ -112,7 +112,7 @@ async function add(context: Context, args: readonly string[], force: boolean): P
   context.print(`ETCD_NAME=${goQuote(name)}`);
   context.print(`ETCD_INITIAL_CLUSTER=${goQuote(initialCluster(members, id, name))}`);
   context.print('ETCD_INITIAL_CLUSTER_STATE="existing"');
-  context.warn(`hint: start ${name} with these variables and --listen-peer-urls=${listenUrls([url])}`);
+  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${listenUrls([url])}`);
 }
 
 async function remove(context: Context, args: readonly string[]): Promise<void> {

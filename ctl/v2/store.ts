@@ -92,7 +92,7 @@ export class Store2 {
   async ask(endpoint: string, call: Call2): Promise<{ reply?: Reply2; problem?: string; sent: boolean }> {
     const socket = /^unixs?:/.test(endpoint) ? parseEndpoint(endpoint, false) : undefined;
     if (socket === undefined && !/^https?:\/\//.test(endpoint)) {
-      return { problem: 'it is no http://, https:// or unix:// URL', sent: false };
+      return { problem: 'not an http://, https:// or unix:// URL', sent: false };
     }
     const base = socket === undefined ? endpoint.replace(/\/$/, '') : `${socket.secure ? 'https' : 'http'}://localhost`;
     const url = new URL(base + call.path);
@@ -103,7 +103,7 @@ export class Store2 {
     } catch (error) {
       const { name, message, code } = error as NodeJS.ErrnoException;
       const refused = name === 'TimeoutError' ? undefined : await this.#tlsRefusal(endpoint, code);
-      const problem = name === 'TimeoutError' ? 'no answer in time' : (refused ?? message);
+      const problem = name === 'TimeoutError' ? 'request timed out' : (refused ?? message);
       return { problem, sent: refused === undefined && !NEVER_CONNECTED.has(code ?? '') };
     }
   }
@@ -205,13 +205,13 @@ const NEVER_CONNECTED = new Set([
 ]);
 
 function doubtful(problems: readonly string[]): CommandError {
-  const failed = failure(`the answer is missing: ${problems.join('; ')}`, Exit2.BAD_CONNECTION);
-  failed.hint = 'it may have been done all the same: look before you try again';
+  const failed = failure(`no response received: ${problems.join('; ')}`, Exit2.BAD_CONNECTION);
+  failed.hint = 'the change may still have been applied; check before you retry';
   return failed;
 }
 
 function unavailable(problems: readonly string[]): CommandError {
-  const text = `no member of the cluster answered: ${problems.join('; ')}`;
+  const text = `no cluster member is reachable: ${problems.join('; ')}`;
   const failed = failure(text, Exit2.BAD_CONNECTION);
   const flag: Readonly<Record<string, string>> = { cacert: 'ca-file', cert: 'cert-file', key: 'key-file' };
   failed.hint = OF_TLS.test(text)
@@ -219,7 +219,7 @@ function unavailable(problems: readonly string[]): CommandError {
         /--(cacert|cert|key)\b/g,
         (_, name) => `--${flag[name]}`,
       )
-    : 'is the server running with the v2 API (etcd: --enable-v2), and --endpoints right?';
+    : 'check that the server is running with the v2 API enabled (etcd: --enable-v2) and that --endpoints is correct';
   return failed;
 }
 
@@ -228,8 +228,8 @@ export function json(reply: Reply2): unknown {
   try {
     return JSON.parse(reply.text);
   } catch {
-    const failed = failure(`the answer is no JSON (HTTP ${reply.status})`, Exit2.SERVER_ERROR);
-    failed.hint = 'does this server have the v2 API? etcd: --enable-v2';
+    const failed = failure(`the response is not JSON (HTTP ${reply.status})`, Exit2.SERVER_ERROR);
+    failed.hint = 'check that the server has the v2 API enabled (etcd: --enable-v2)';
     throw failed;
   }
 }

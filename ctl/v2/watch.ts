@@ -34,8 +34,8 @@ export function addWatchCommands(program: Command, context: Context): void {
     .addHelpText(
       'after',
       `
-The command gets the variables ETCD_WATCH_ACTION, ETCD_WATCH_MODIFIED_INDEX,
-ETCD_WATCH_KEY and ETCD_WATCH_VALUE.
+The command runs with the environment variables ETCD_WATCH_ACTION,
+ETCD_WATCH_MODIFIED_INDEX, ETCD_WATCH_KEY and ETCD_WATCH_VALUE.
 
 Example:
   $ rosterctl exec-watch /app -r -- sh -c 'echo $ETCD_WATCH_KEY'`,

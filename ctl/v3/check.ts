@@ -50,18 +50,18 @@ const RATE_SHARE_MIN = 0.9;
 const CLEANUP_MS = 30_000;
 
 export function addCheckCommands(program: Command, context: Context): void {
-  const check = program.command('check').description('Checks properties of the cluster: performance, memory');
+  const check = program.command('check').description('Checks cluster performance and memory usage');
   const common = (command: Command, prefix: string) =>
     takesBytes(command, { options: ['prefix'] })
       .option('--load <load>', 's(small), m(medium), l(large) or xl(xLarge)', 's')
-      .option('--prefix <prefix>', 'prefix to write the keys to', prefix)
+      .option('--prefix <prefix>', 'prefix for the test keys', prefix)
       .option('--auto-compact', 'compact the store when done')
       .option('--auto-defrag', 'defragment the store when done');
-  common(check.command('perf').description('Check the performance of the cluster'), '/etcdctl-check-perf/')
-    .option('--duration <seconds>', 'duration of the load', integer('duration'), 60)
+  common(check.command('perf').description('Checks cluster performance'), '/etcdctl-check-perf/')
+    .option('--duration <seconds>', 'duration of the load test', integer('duration'), 60)
     .action((flags: PerfFlags) => perf(context, flags));
   common(
-    check.command('datascale').description('Check the memory a server needs to hold data'),
+    check.command('datascale').description('Checks how much memory a server uses for a given workload'),
     '/etcdctl-check-datascale/',
   ).action((flags: CheckFlags) => datascale(context, flags));
 }

@@ -13,16 +13,16 @@ import { incomparable, releaseOf } from './hash-notes.ts';
 import { integer } from './numbers.ts';
 
 export function addEndpointCommands(program: Command, context: Context): void {
-  const endpoint = program.command('endpoint').description('Checks status, health and KV hash of endpoints');
+  const endpoint = program.command('endpoint').description('Checks the status, health and KV hash of endpoints');
   const cluster = ['--cluster', 'use all endpoints from the cluster member list'] as const;
   endpoint
     .command('health')
-    .description('Checks the health of the endpoints in `--endpoints` flag')
+    .description('Checks the health of each endpoint in --endpoints')
     .option(...cluster)
     .action((flags: { cluster?: boolean }) => health(context, flags.cluster === true));
   endpoint
     .command('status')
-    .description('Shows the status of the endpoints in `--endpoints` flag')
+    .description('Shows the status of each endpoint in --endpoints')
     .option(...cluster)
     .addHelpText('after', '\nExample:\n  $ rosterctl endpoint status --cluster -w table')
     .action((flags: { cluster?: boolean }) => status(context, flags.cluster === true));
@@ -219,7 +219,7 @@ async function health(context: Context, cluster: boolean): Promise<void> {
   });
   if (found.every(({ problem }) => problem === undefined)) return;
   const unhealthy = new CommandError('unhealthy cluster');
-  unhealthy.hint = 'rosterctl doctor tells what is wrong, and what to do about it';
+  unhealthy.hint = 'run rosterctl doctor to diagnose the problem';
   throw unhealthy;
 }
 

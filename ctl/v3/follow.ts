@@ -57,14 +57,14 @@ export async function follow(context: Context, what: Followed): Promise<void> {
         // Once for each reason: it tries every few seconds, for ever.
         if (error.message === trouble) return;
         trouble = error.message;
-        context.warn(`no connection yet: ${trouble}`);
+        context.warn(`waiting for a connection: ${trouble}`);
         context.hint(error);
       },
     });
     for await (const item of told(context, items)) {
       if (item.kind === 'compacted') {
         if (item.reset) {
-          context.warn(`the store was restored or rebuilt; continuing after its revision ${item.compactRevision}`);
+          context.warn(`the store was restored or rebuilt; resuming after revision ${item.compactRevision}`);
           next = item.compactRevision + 1;
           continue;
         }
@@ -112,8 +112,8 @@ async function catchUp(context: Context, what: Followed, from: number, compacted
   );
   const changed = answer.kvs.length;
   context.warn(
-    `missed revisions ${from} to ${compacted}: compacted before they could be read. ` +
-      `Of the keys watched, ${changed} changed in them and still exist; their state follows. Deletions cannot be told.`,
+    `missed revisions ${from} to ${compacted}, which were compacted before they could be read. ` +
+      `Showing the watched keys that changed in that range and still exist (${changed}). Deletions cannot be shown.`,
   );
   const events = answer.kvs
     .toSorted((a, b) => a.mod_revision - b.mod_revision)

@@ -16,10 +16,10 @@ export async function incomparable(
   if (!differ(hashes.map(({ answer }) => answer.hash))) return undefined;
   const revisions = hashes.map(({ answer }) => answer.hash_revision);
   if (differ(revisions)) {
-    return `these are hashes of different revisions: --rev=${Math.min(...revisions)} compares the same one`;
+    return `the hashes are for different revisions; pass --rev=${Math.min(...revisions)} to compare the same revision`;
   }
   if (differ(hashes.map(({ answer }) => answer.compact_revision))) {
-    return 'not all members have compacted the same revisions yet: try again';
+    return 'the members have not all compacted to the same revision yet; try again';
   }
   const releases = await Promise.all(hashes.map(({ endpoint }) => releaseOf(endpoint)));
   if (!differ(releases)) return undefined;
@@ -28,10 +28,10 @@ export async function incomparable(
   );
   const unequal = groups.find(([, members]) => differ(members.map(({ answer }) => answer.hash)));
   if (unequal !== undefined) {
-    return `the data differ between ${names(unequal[1])}, which run one release; hashes of other releases cannot be compared with theirs`;
+    return `the data differs between ${names(unequal[1])}, which run the same version; hashes are not comparable across versions`;
   }
   const list = groups.map(([release, members]) => `${names(members)} (${release})`).join('; ');
-  return `members of different releases can have different hashes of the same data: compare only within ${list}`;
+  return `different versions can hash the same data differently; compare hashes only within each group: ${list}`;
 }
 
 const names = (members: readonly Hashed[]): string => members.map(({ endpoint }) => endpoint).join(', ');

@@ -38,20 +38,20 @@ interface GetCommandFlags extends GetFlags {
 
 export function addKvCommands(program: Command, context: Context): void {
   putFlags(program.command('put [args...]').description('Writes a key'))
-    .option('--ttl <seconds>', 'delete the key after this time (attaches it to a new lease)', integer('ttl'), 0)
+    .option('--ttl <seconds>', 'expire the key after this many seconds, using a new lease', integer('ttl'), 0)
     .addHelpText(
       'after',
-      '\nExamples:\n  $ rosterctl put /app/port 8080\n  $ rosterctl put /app/port 8080 -m "the proxy expects it"\n  $ rosterctl put /app/conf < app.conf\n  $ rosterctl put /app/seen now --ttl 60\n  $ rosterctl put -- /app/offset -1',
+      '\nExamples:\n  $ rosterctl put /app/port 8080\n  $ rosterctl put /app/port 8080 -m "Match the proxy port"\n  $ rosterctl put /app/conf < app.conf\n  $ rosterctl put /app/seen now --ttl 60\n  $ rosterctl put -- /app/offset -1',
     )
     .action((args: string[], flags: PutCommandFlags) => put(context, args, flags));
   getFlags(program.command('get [args...]').description('Reads a key or a range of keys'))
     .option('--at <time>', AT_TEXT)
-    .option('--stream', 'receive the result in parts while the server reads it (needs etcd 3.7 or Roster)')
-    .option('--children', 'list only the children directly below <key>; needs one read per child')
-    .option('--separator <text>', 'separator between the parts of a key', '/')
+    .option('--stream', 'stream the result in chunks (requires Roster or etcd 3.7)')
+    .option('--children', 'list only the direct children of <key> (one read per child)')
+    .option('--separator <text>', 'separator between key segments', '/')
     .addHelpText(
       'after',
-      '\nExamples:\n  $ rosterctl get /app/port\n  $ rosterctl get /app/ --prefix --keys-only\n  $ rosterctl get /app/a /app/f    # from the first key to before the second\n  $ rosterctl get /app/port --rev 1234 -w json\n  $ rosterctl get /app/port --at "yesterday 18:00"\n  $ rosterctl get /app/port -w fields      # also who wrote it, when and why\n  $ rosterctl get /services --children',
+      '\nExamples:\n  $ rosterctl get /app/port\n  $ rosterctl get /app/ --prefix --keys-only\n  $ rosterctl get /app/a /app/f    # range; the end key is excluded\n  $ rosterctl get /app/port --rev 1234 -w json\n  $ rosterctl get /app/port --at "yesterday 18:00"\n  $ rosterctl get /app/port -w fields      # includes author, time and reason\n  $ rosterctl get /services --children',
     )
     .action((args: string[], flags: GetCommandFlags) => get(context, args, flags));
   delFlags(program.command('del [args...]').description('Deletes a key or a range of keys [key, range_end)'))

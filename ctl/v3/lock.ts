@@ -21,11 +21,11 @@ export function addLockCommands(program: Command, context: Context): void {
   takesBytes(program.command('lock [args...]'))
     .usage('<lockname> [exec-command arg1 arg2 ...]')
     .description('Acquires a named lock')
-    .option('--ttl <seconds>', 'time until the lock is released if this command is killed', integer('ttl'), 10)
+    .option('--ttl <seconds>', 'seconds until the lock expires if rosterctl is killed', integer('ttl'), 10)
     .addHelpText(
       'after',
       `
-The command gets the variables ETCD_LOCK_KEY and ETCD_LOCK_REV.
+The command runs with the environment variables ETCD_LOCK_KEY and ETCD_LOCK_REV.
 
 Examples:
   $ rosterctl lock backup
@@ -63,7 +63,9 @@ async function lock(context: Context, args: readonly string[], ttlSeconds: numbe
       ...context.call,
     });
     if (command.length > 0) {
-      onAbort(lease.lost, () => context.warn('the lock is lost: another may hold it while the command still runs'));
+      onAbort(lease.lost, () =>
+        context.warn('lost the lock; another client may acquire it while the command is still running'),
+      );
       await execute(context, command, key, header?.revision ?? 0);
       return;
     }

@@ -37,7 +37,7 @@ export function addMaintenanceCommands(program: Command, context: Context): void
     .command('defrag')
     .description('Defragments the storage of the members at the given endpoints')
     .option('--cluster', 'use all endpoints from the cluster member list')
-    .option('--data-dir <dir>', 'of a member that is not running')
+    .option('--data-dir <dir>', 'data directory of a stopped member (accepted for compatibility; does nothing)')
     .action((flags: { cluster?: boolean; dataDir?: string }) => defrag(context, flags));
   program
     .command('move-leader [args...]')
@@ -91,7 +91,7 @@ function printAlarms(context: Context, message: AlarmResponse): void {
 async function defrag(context: Context, flags: { cluster?: boolean; dataDir?: string }): Promise<void> {
   if (flags.dataDir !== undefined) {
     context.print(
-      `Nothing to do in ${flags.dataDir}: Roster uses free pages again by itself. A data directory of etcd is for etcdutl defrag.`,
+      `Nothing to do in ${flags.dataDir}: Roster reuses free pages automatically. For an etcd data directory, use etcdutl defrag.`,
     );
     return;
   }
@@ -139,7 +139,7 @@ async function moveLeader(context: Context, args: readonly string[]): Promise<vo
   const missing = new CommandError(`no leader endpoint given at [${endpoints.join(' ')}]`, Exit.BAD_ARGUMENTS);
   const { members } = await context.client.memberList(context.call);
   const urls = members.find(({ ID }) => ID === known)?.clientURLs ?? [];
-  if (urls.length > 0) missing.hint = `the leader is at --endpoints=${urls.join(',')}`;
+  if (urls.length > 0) missing.hint = `send the request to the leader: --endpoints=${urls.join(',')}`;
   throw missing;
 }
 
@@ -149,7 +149,7 @@ function addDowngrade(program: Command, context: Context): void {
     .description('Validates, starts and cancels downgrades')
     .addHelpText(
       'after',
-      '\nThe target is an earlier release of Roster, or the last minor version of etcd.\n\nExample:\n  $ rosterctl downgrade enable 0.1.0',
+      '\nThe target is an earlier Roster version or, for etcd, the previous minor\nversion.\n\nExample:\n  $ rosterctl downgrade enable 0.1.0',
     );
   const { VALIDATE, ENABLE, CANCEL } = DowngradeAction.values;
   for (const [name, action, text] of [

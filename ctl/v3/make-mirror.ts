@@ -39,21 +39,21 @@ const REPORT_MS = 30_000;
 export function addMakeMirrorCommand(program: Command, context: Context): void {
   const command = takesBytes(program.command('make-mirror [args...]'), { options: ['prefix', 'destPrefix'] })
     .usage('[options] <destination>[,<destination>...]')
-    .description('Mirrors a prefix to another cluster, given by its endpoints')
+    .description('Mirrors a prefix to the cluster at the destination endpoints')
     .option('--prefix <prefix>', 'key-value prefix to mirror', '')
     .option('--rev <n>', 'revision to start from; 0 copies all keys first', integer('rev'), 0)
-    .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .option('--dest-prefix <prefix>', 'mirror the prefix to a different prefix', '');
   // Adds the flag under this name: commander would treat "--no-" as a negation.
   command
     .option('--no-dest-prefix', 'mirror key-values to the root of the destination cluster')
-    .option('--dest-cert <file>', 'client certificate for the destination', '')
-    .option('--dest-key <file>', 'private key of --dest-cert', '')
-    .option('--dest-cacert <file>', "certificate authorities that the destination's certificate is checked against", '')
-    .addOption(onByDefault('--dest-insecure-transport', 'connect to destinations without https:// in plain text'))
-    .option('--dest-user <name:password>', 'user at the destination', '')
-    .option('--dest-password <password>', 'password, if not given in --dest-user', '')
-    .option('--dest-password-file <file>', 'file with the password, read at each login', '')
+    .option('--dest-cert <file>', 'TLS client certificate file for the destination', '')
+    .option('--dest-key <file>', 'private key file for --dest-cert', '')
+    .option('--dest-cacert <file>', "CA bundle used to verify the destination's certificate", '')
+    .addOption(onByDefault('--dest-insecure-transport', 'use plaintext unless the destination starts with https://'))
+    .option('--dest-user <name:password>', 'username for the destination cluster', '')
+    .option('--dest-password <password>', 'password, if not included in --dest-user', '')
+    .option('--dest-password-file <file>', 'password file, reread on each authentication', '')
     .addHelpText('after', '\nExample:\n  $ rosterctl make-mirror other:2379 --prefix /app/ --dest-prefix /copy/')
     .action((args: string[], flags: MirrorFlags) => mirror(context, args, flags));
 }
@@ -104,7 +104,7 @@ class Mirror {
     const { client, io } = this.#context;
     const source = fromByteString(this.#from);
     for await (const item of client.watch(source, { prefix: true, start_revision: next, signal: io.signal })) {
-      if (item.kind === 'compacted' && item.reset) throw new CommandError('the source was restored or rebuilt');
+      if (item.kind === 'compacted' && item.reset) throw new CommandError('the source cluster was restored or rebuilt');
       if (item.kind === 'compacted') throw rosterError('Compacted');
       if (item.kind !== 'events') continue;
       await this.#apply(

@@ -34,8 +34,8 @@ interface UpdateFlags {
 
 export function addMemberCommands(program: Command, context: Context): void {
   const member = program.command('member').description('Lists, adds, removes, updates and promotes members');
-  const peerUrls = ['--peer-urls <urls>', 'peer URLs of the member, separated by commas', ''] as const;
-  const force = ['--force', 'even if it seems that the members cannot reach each other'] as const;
+  const peerUrls = ['--peer-urls <urls>', 'comma-separated peer URLs for the member', ''] as const;
+  const force = ['--force', 'proceed even if the members appear unable to reach each other'] as const;
   member
     .command('add [args...]')
     .usage('<memberName> [options]')
@@ -105,10 +105,10 @@ async function add(context: Context, args: readonly string[], flags: UpdateFlags
   context.print(`ETCD_INITIAL_CLUSTER=${goQuote(cluster)}`);
   context.print(`ETCD_INITIAL_ADVERTISE_PEER_URLS=${goQuote(flags.peerUrls)}`);
   context.print('ETCD_INITIAL_CLUSTER_STATE="existing"');
-  context.warn(`hint: start ${name} with these variables and --listen-peer-urls=${listenUrls(urls)}`);
+  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${listenUrls(urls)}`);
   const voters = message.members.filter(({ isLearner }) => !isLearner);
   if (voters.filter((one) => one.name !== '').length <= voters.length / 2) {
-    context.warn(`hint: the cluster accepts no writes until ${name} has joined`);
+    context.warn(`hint: the cluster cannot accept writes until ${name} joins`);
   }
 }
 
@@ -144,7 +144,7 @@ async function update(context: Context, args: readonly string[], { peerUrls, for
     context.print(`Member ${wideId(ID)} updated in cluster ${wideId(message.header?.cluster_id ?? 0n)}`),
   );
   if (context.globals.format !== 'simple') return;
-  context.warn(`hint: ${name} must listen there: restart it with --listen-peer-urls=${listenUrls(urls)}`);
+  context.warn(`hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${listenUrls(urls)}`);
 }
 
 async function promote(context: Context, args: readonly string[]): Promise<void> {

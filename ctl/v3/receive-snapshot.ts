@@ -51,6 +51,7 @@ async function receive(context: Context, file: FileHandle): Promise<string> {
   }
   bar.end();
   if (bytes % BLOCK_BYTES !== HASH_BYTES) throw new CommandError(`sha256 checksum not found [bytes: ${bytes}]`);
-  if (!hash.digest().equals(held)) throw new CommandError('the snapshot arrived damaged: its SHA-256 is wrong');
+  if (!hash.digest().equals(held))
+    throw new CommandError('the downloaded snapshot is corrupt: SHA-256 checksum mismatch');
   return version;
 }

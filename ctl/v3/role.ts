@@ -141,7 +141,9 @@ async function grantPermission(context: Context, args: readonly string[], flags:
   await change(context, rpcs.roleGrantPermission, { name, perm }, `Role ${name} updated`);
   if (end !== '' || !/[*/]$/.test(key)) return;
   const prefix = byteStringToText(key.replace(/\*$/, ''));
-  context.warn(`hint: this grants one key; for all keys below it, grant ${prefix || "''"} --prefix`);
+  context.warn(
+    `hint: this permission covers a single key; to cover the whole prefix, grant ${prefix || "''"} --prefix`,
+  );
 }
 
 async function revokePermission(context: Context, args: readonly string[], flags: RangeFlags): Promise<void> {

@@ -17,32 +17,38 @@ interface RestoreFlags {
 }
 
 export function addSnapshotCommands(program: Command, context: Context): void {
-  const snapshot = program.command('snapshot').description('Saves, checks and restores snapshots of a member');
+  const snapshot = program.command('snapshot').description('Saves, verifies and restores member snapshots');
   snapshot
     .command('save [args...]')
     .usage('<filename>')
-    .description('Stores a snapshot of one member in a file')
+    .description('Saves a snapshot of one member to a file')
     .action((args: string[]) => save(context, args));
   snapshot
     .command('status [args...]')
     .usage('<filename>')
-    .description('Checks a snapshot file of Roster or etcd and tells what is in it')
-    .addHelpText('after', '\nOf a folder of rosterctl backup, it checks the newest good snapshot.')
+    .description('Verifies a Roster or etcd snapshot file and summarizes its contents')
+    .addHelpText('after', '\nGiven a rosterctl backup directory, verifies the newest valid snapshot.')
     .action((args: string[]) => status(context, args));
   snapshot
     .command('restore [args...]')
     .usage('<filename> --data-dir <dir> [options]')
-    .description('Restores a snapshot of Roster or etcd to a new data directory')
-    .option('--data-dir <dir>', 'empty or missing directory (default: NAME.etcd)')
-    .option('--wal-dir <dir>', 'directory of the log, empty or missing (default: in the data directory)')
-    .option('--name <name>', 'name of the member, as in --initial-cluster')
+    .description('Restores a Roster or etcd snapshot to a new data directory')
+    .option('--data-dir <dir>', 'data directory to create; must be empty or not exist (default: NAME.etcd)')
+    .option(
+      '--wal-dir <dir>',
+      'write-ahead log directory; must be empty or not exist (default: inside the data directory)',
+    )
+    .option('--name <name>', 'member name, as listed in --initial-cluster')
     .option('--initial-cluster <list>', 'members of the new cluster: name=peerURL,...')
-    .option('--initial-cluster-token <token>', 'distinguishes clusters with the same initial configuration')
+    .option('--initial-cluster-token <token>', 'token that distinguishes clusters with the same initial configuration')
     .option('--initial-advertise-peer-urls <urls>', 'peer URLs of this member')
-    .option('--skip-hash-check', 'restore a file without its hash, such as member/snap/db of a stopped etcd')
-    .option('--bump-revision <n>', 'increase the revision by this number (needs --mark-compacted)')
-    .option('--mark-compacted', 'treat all revisions before the increased one as compacted (needs --bump-revision)')
-    .option('--until <time>', 'with a folder of rosterctl backup: restore the state at this time')
+    .option(
+      '--skip-hash-check',
+      'allow a file that has no integrity hash, such as member/snap/db from a stopped etcd member',
+    )
+    .option('--bump-revision <n>', 'increase the revision by this amount (requires --mark-compacted)')
+    .option('--mark-compacted', 'mark all revisions before the bumped revision as compacted (requires --bump-revision)')
+    .option('--until <time>', 'restore to this point in time (requires a rosterctl backup directory)')
     .option('--initial-memory-map-size <bytes>', 'accepted for compatibility: the database grows as needed')
     .addHelpText(
       'after',
@@ -67,7 +73,7 @@ async function save(context: Context, args: readonly string[]): Promise<void> {
   if (endpoints.length !== 1) {
     const text = `snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`;
     const error = new CommandError(text, Exit.BAD_ARGUMENTS);
-    error.hint = 'give one member: --endpoints HOST:PORT';
+    error.hint = 'specify a single member: --endpoints HOST:PORT';
     throw error;
   }
   const path = args[0]!;
@@ -86,7 +92,7 @@ async function status(context: Context, args: readonly string[]): Promise<void> 
   const { backupSource } = await import('../../server/storage/snapshot/backup-source.ts');
   const source = await backupSource(args[0]!, Number.POSITIVE_INFINITY);
   for (const note of source?.notes ?? []) context.warn(note);
-  if (source !== undefined) context.warn(`the newest good snapshot is ${source.file}`);
+  if (source !== undefined) context.warn(`the newest valid snapshot is ${source.file}`);
   const bar = new ProgressBar(context.io.stderr, 'reading');
   const onRead = (done: number, total: number) => bar.show(done, total);
   const found = await snapshotStatus(source?.file ?? args[0]!, onRead).finally(() => bar.end());

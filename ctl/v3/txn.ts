@@ -22,10 +22,13 @@ import {
 } from './requests.ts';
 
 const HELP = `
-Standard input holds comparisons, the requests to run if all of them hold, and
-those to run if one does not, each list ended by a blank line. Targets: c or
-create, m or mod, ver or version, val or value, lease; operators: = != < >.
-In double quotes, "\\xff" is a byte.
+Reads three lists from standard input, each ending with a blank line: the
+comparisons, the requests to run if all comparisons succeed, and the requests to
+run otherwise.
+
+Comparison targets are create (c), mod (m), version (ver), value (val) and
+lease. Operators are =, !=, < and >. Inside double quotes, an escape such as
+"\\xff" represents one byte.
 
 Example:
   $ rosterctl txn <<'END'
@@ -42,7 +45,7 @@ export function addTxnCommand(program: Command, context: Context): void {
   program
     .command('txn [args...]')
     .usage('[options]')
-    .description('Runs compares and requests as one transaction')
+    .description('Runs comparisons and requests in a single transaction')
     .option('-i, --interactive', 'print a prompt before each line of input')
     .addHelpText('after', HELP)
     .action((args: string[], flags: { interactive?: boolean }) => txn(context, args, flags.interactive === true));

@@ -24,7 +24,8 @@ interface AddFlags {
 export function addUserCommands(program: Command, context: Context): void {
   addAuth(program, context);
   const user = program.command('user').description('Manages users and their roles');
-  const interactive = () => onByDefault('--interactive', 'ask for the password on the terminal; =false: read it');
+  const interactive = () =>
+    onByDefault('--interactive', 'prompt for the password; set to false to read it from standard input');
   user
     .command('add [args...]')
     .usage('<user name or user:password> [options]')
@@ -69,7 +70,7 @@ export function addUserCommands(program: Command, context: Context): void {
 }
 
 function addAuth(program: Command, context: Context): void {
-  const auth = program.command('auth').description('Enables, disables and shows authentication');
+  const auth = program.command('auth').description('Enables or disables authentication and shows its status');
   auth
     .command('enable [args...]')
     .usage('')

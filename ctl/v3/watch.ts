@@ -23,11 +23,12 @@ interface WatchFlags {
 }
 
 const HELP = `
-Interactively, lines are "progress" and
+In interactive mode, each line is either "progress" or
 "watch [options] <key> [range_end] [-- command ...]".
-A watch that was cut off and finds its place compacted goes on from the state of
-the compaction, and says on standard error what it missed. A --rev that is
-compacted already is an error, unless --resume is given.
+
+If a watch reconnects after its revision has been compacted, it resumes from the
+compaction revision and reports the missed revisions on standard error. Starting
+at a --rev that is already compacted is an error unless you pass --resume.
 
 Examples:
   $ rosterctl watch /app/port
@@ -52,12 +53,12 @@ export function addWatchCommand(program: Command, context: Context): void {
 function watchFlags(command: Command): Command {
   return takesBytes(command)
     .usage('[options] <key> [range_end] [-- command [args...]]')
-    .option('-i, --interactive', 'read the watches from standard input')
+    .option('-i, --interactive', 'read watch commands from standard input')
     .option('--prefix', 'watch on a prefix if prefix is set')
     .option('--rev <n>', 'revision to start watching', integer('rev'), 0)
     .option('--prev-kv', 'get the previous key-value pair before the event happens')
     .option('--progress-notify', 'get periodic watch progress notification from server')
-    .option('--resume', 'continue when --rev is compacted, and report what was missed');
+    .option('--resume', 'continue if --rev has been compacted, and report the missed revisions');
 }
 
 const badArguments = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);

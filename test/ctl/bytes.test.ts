@@ -172,13 +172,18 @@ describe('bytes that are not UTF-8', () => {
     ['member', 'add', '\udcff', '--peer-urls', 'http://127.0.0.1:1'],
   ])('are refused where text is needed: %s %s %s', async (...args) => {
     const { code, stderr } = await rosterctl(args);
-    expect({ code: code !== 0, stderr }).toEqual({ code: true, stderr: expect.stringMatching(/xff.*is not UTF-8/) });
+    expect({ code: code !== 0, stderr }).toEqual({
+      code: true,
+      stderr: expect.stringMatching(/xff.*is not valid UTF-8/),
+    });
   });
 
   it('are refused where the system does not tell them from U+FFFD', () => {
     const env = { ETCDCTL_USER: 'root' };
-    expect(() => exactInput(['get', 'a\ufffd'], env, 'darwin')).toThrow('"a\ufffd" may have had bytes');
-    expect(() => exactInput(['get'], { ETCDCTL_WATCH_KEY: '\ufffd' }, 'darwin')).toThrow('may have had bytes');
+    expect(() => exactInput(['get', 'a\ufffd'], env, 'darwin')).toThrow('"a\ufffd" may have contained non-UTF-8 bytes');
+    expect(() => exactInput(['get'], { ETCDCTL_WATCH_KEY: '\ufffd' }, 'darwin')).toThrow(
+      'may have contained non-UTF-8 bytes',
+    );
     expect(exactInput(['get', 'a\ufffd'], env, 'win32').args).toEqual(['get', 'a\ufffd']);
     expect(exactInput(['get', 'é'], env, 'darwin')).toEqual({ args: ['get', 'é'], env });
   });

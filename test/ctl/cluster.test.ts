@@ -87,7 +87,7 @@ describe('rosterctl on three members', () => {
       expect(refused).toMatchObject({
         code: 128,
         stderr: expect.stringMatching(
-          `^Error: no leader endpoint given at \\[${one}\\]\nhint: the leader is at --endpoints=http://127.0.0.1:\\d+\n$`,
+          `^Error: no leader endpoint given at \\[${one}\\]\nhint: send the request to the leader: --endpoints=http://127.0.0.1:\\d+\n$`,
         ),
       });
     }
@@ -149,7 +149,7 @@ describe('rosterctl on three members', () => {
     expect((await ctl(`member remove ${id}`)).stdout).toMatch(/^Member\s+[0-9a-f]+ removed from cluster/);
     expect(await ctl('member add x --peer-urls 127.0.0.1:1')).toMatchObject({
       code: 1,
-      stderr: 'Error: etcdserver: given member URLs are invalid\nhint: write http://HOST:PORT\n',
+      stderr: 'Error: etcdserver: given member URLs are invalid\nhint: use the format http://HOST:PORT\n',
     });
     expect((await ctl('member add x http://127.0.0.1:1')).stderr).toContain(
       'did you mean --peer-urls=http://127.0.0.1:1',
@@ -163,7 +163,7 @@ describe('rosterctl on three members', () => {
     expect(one.code).toBe(1);
     expect(one.stdout).toMatch(
       new RegExp(
-        `^WRONG: http://${b!.endpoint} does not answer: .*ECONNREFUSED.*\\. Nothing listens there: is the server running`,
+        `^WRONG: http://${b!.endpoint} does not answer: .*ECONNREFUSED.*\\. Nothing is listening at that address; check that the server is running`,
         'm',
       ),
     );
@@ -216,7 +216,7 @@ describe('rosterctl without a connection', () => {
       }
       const refused = await ctl('get a');
       expect(refused.stderr).toBe(
-        'Error: etcdserver: user name is empty\nhint: auth is on: give --user NAME[:PASSWORD], or ETCDCTL_USER\n',
+        'Error: etcdserver: user name is empty\nhint: authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER\n',
       );
       const interrupt = new AbortController();
       let text = '';
@@ -244,12 +244,12 @@ describe('rosterctl without a connection', () => {
       // On a busy machine, the restart takes so long that the watch reports it.
       expect({ code: outcome.code, stderr: outcome.stderr }).toEqual({
         code: 5,
-        stderr: expect.stringMatching(/^(?:no connection yet: .*\nhint: .*\n)?$/),
+        stderr: expect.stringMatching(/^(?:waiting for a connection: .*\nhint: .*\n)?$/),
       });
       expect((await ctl('--auth-jwt-token nonsense get a')).stderr).toContain('invalid auth token');
       const env = { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'secret' };
       expect((await ctl('get /r/a --print-value-only', { env })).stdout).toBe('after\n');
-      expect((await ctl('get /r/a --user root')).stderr).toContain('standard input is no terminal');
+      expect((await ctl('get /r/a --user root')).stderr).toContain('standard input is not a terminal');
     } finally {
       await store.stop();
     }
@@ -296,7 +296,7 @@ describe('rosterctl without a connection', () => {
         expect(outcome.stdout).toBe(`${before ? 'PUT\n/c/a\n1\n' : ''}PUT\n/c/b\n2\nPUT\n/c/end\n1\n`);
         const from = flags === '' ? since + 1 : 1;
         expect(outcome.stderr).toContain(
-          `missed revisions ${from} to ${since + 4}: compacted before they could be read`,
+          `missed revisions ${from} to ${since + 4}, which were compacted before they could be read`,
         );
       } finally {
         proxy.cut();
@@ -309,12 +309,12 @@ describe('rosterctl without a connection', () => {
     const gone = await rosterctl('get a --endpoints 127.0.0.1:1 --dial-timeout 100ms'.split(' '));
     expect(gone.code).toBe(1);
     expect(gone.stderr).toMatch(
-      /^Error: 127\.0\.0\.1:1: connect ECONNREFUSED .*\nhint: nothing listens there: is the server/,
+      /^Error: 127\.0\.0\.1:1: connect ECONNREFUSED .*\nhint: nothing is listening at that address; check that the server/,
     );
     const gone2 = await rosterctl('--endpoints http://127.0.0.1:1 ls'.split(' '));
     expect(gone2.code).toBe(2);
     expect(gone2.stderr).toMatch(
-      /^Error: {2}no member of the cluster answered: http:\/\/127\.0\.0\.1:1: connect ECONNREFUSED.*\nhint: /,
+      /^Error: {2}no cluster member is reachable: http:\/\/127\.0\.0\.1:1: connect ECONNREFUSED.*\nhint: /,
     );
     const health = await rosterctl('--endpoints http://127.0.0.1:1 cluster-health'.split(' '));
     expect({ code: health.code, stdout: health.stdout }).toEqual({

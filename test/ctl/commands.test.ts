@@ -54,7 +54,7 @@ describe('the command line', () => {
     ['--nope', 1, 'unknown flag: --nope'],
     ['nope', 1, 'unknown command "nope" for "rosterctl"'],
     ['--api 2 nope', 3, 'unknown command "nope" for "rosterctl"'],
-    ['--api 4 get a', 1, 'there is no API "4"'],
+    ['--api 4 get a', 1, 'unsupported API version "4"'],
     ['get a --limit', 1, 'flag needs an argument: --limit'],
     ['get a --limit=x', 1, 'invalid argument "x" for "--limit" flag'],
     ['get a --prefix=perhaps', 1, 'invalid argument "perhaps" for "--prefix" flag'],
@@ -64,8 +64,8 @@ describe('the command line', () => {
     ['get a --command-timeout=x', 1, 'invalid duration "x"'],
     ['get a -w yaml', 4, 'unsupported output format'],
     ['put a b --ttl 5 --lease 12', 128, 'cannot be set at the same time'],
-    ['get a --endpoints=http://[::1', 1, 'neither host:port nor an http://, https:// or unix:// URL'],
-    ['get a --endpoints=ftp://x', 1, 'neither host:port nor an http://, https:// or unix:// URL'],
+    ['get a --endpoints=http://[::1', 1, 'expected host:port or an http://, https:// or unix:// URL'],
+    ['get a --endpoints=ftp://x', 1, 'expected host:port or an http://, https:// or unix:// URL'],
     ['get a --cert=/nonexistent', 1, 'cannot read --cert'],
     ['watch a b --prefix', 128, 'mutually exclusive'],
     ['watch a b c', 128, 'bad number of arguments'],
@@ -104,7 +104,7 @@ describe('the command line', () => {
     expect({ code, stderr }).toEqual({
       code: 5,
       stderr: expect.stringMatching(
-        /^no connection yet: 127\.0\.0\.1:1: connect ECONNREFUSED .*\nhint: nothing listens there/,
+        /^waiting for a connection: 127\.0\.0\.1:1: connect ECONNREFUSED .*\nhint: nothing is listening at that address/,
       ),
     });
   });
@@ -225,7 +225,7 @@ describe('rosterctl on a store', () => {
     const health = await ctl(`endpoint health ${flags}`);
     expect(health.stdout).toMatch(new RegExp(`^${store.endpoint} is healthy: .* took = [\\d.]+(µs|ms|s)\n$`));
     expect(health.stderr).toContain(`${dead} is unhealthy: failed to commit proposal: ${dead}: connect ECONNREFUSED`);
-    expect(health.stderr).toMatch(/Error: unhealthy cluster\nhint: rosterctl doctor tells/);
+    expect(health.stderr).toMatch(/Error: unhealthy cluster\nhint: run rosterctl doctor/);
     expect(health.code).toBe(1);
   });
 
@@ -313,7 +313,7 @@ describe('rosterctl on a store', () => {
     expect((await ctl('get e/a', { env: { ETCDCTL_HEX: 'perhaps' } })).code).toBe(1);
     expect(
       (await ctl('get e/a', { env: { ETCDCTL_INSECURE_TRANSPORT: 'false', ETCDCTL_DIAL_TIMEOUT: '300ms' } })).stderr,
-    ).toMatch(/does not speak TLS on this port\nhint: begin the endpoint with http:/);
+    ).toMatch(/does not use TLS on this port\nhint: use an http:/);
     expect((await ctl('--debug get e/a')).stderr).toBe(`endpoints: ${store.endpoint}\n`);
     expect((await ctl('get e/a --max-request-bytes=x')).code).toBe(1);
   });

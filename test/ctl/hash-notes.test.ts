@@ -13,9 +13,14 @@ const releaseOf = async (endpoint: string) => releases[endpoint]!;
 it.each([
   ['are equal', 'old', {}, undefined],
   ['differ in one release, which is an error of a member', 'newer', { hash: 2 }, undefined],
-  ['are those of different revisions', 'newer', { hash: 2, hash_revision: 8 }, '--rev=8 compares'],
+  ['are those of different revisions', 'newer', { hash: 2, hash_revision: 8 }, '--rev=8 to compare'],
   ['differ while a compaction is under way', 'newer', { hash: 2, compact_revision: 6 }, 'try again'],
-  ['differ between releases', 'old', { hash: 2 }, 'compare only within new (Roster 0.2.0); old (3.7.1)'],
+  [
+    'differ between releases',
+    'old',
+    { hash: 2 },
+    'compare hashes only within each group: new (Roster 0.2.0); old (3.7.1)',
+  ],
 ])('says whether hashes can be compared that %s', async (_what, endpoint, answer, text) => {
   const why = await incomparable([hashed('new', {}), hashed(endpoint, answer)], releaseOf);
   if (text === undefined) expect(why).toBeUndefined();
@@ -24,5 +29,7 @@ it.each([
 
 it('does not hide different data behind the differences between releases', async () => {
   const hashes = [hashed('new', {}), hashed('old', { hash: 3 }), hashed('newer', { hash: 2 })];
-  expect(await incomparable(hashes, releaseOf)).toContain('the data differ between new, newer, which run one release');
+  expect(await incomparable(hashes, releaseOf)).toContain(
+    'the data differs between new, newer, which run the same version',
+  );
 });

@@ -45,10 +45,10 @@ describe('a new member', () => {
     expect(await check(alone, 'b', 'http://10.0.0.2:2380')).toEqual({
       refused: true,
       text: `b cannot reach member a at http://localhost:2380
-first give it an address that other machines reach:
+first move each loopback-only member to an address that other hosts can reach:
   rosterctl member update id-of-a --peer-urls=http://10.0.0.1:2380
-  and restart a with --listen-peer-urls=http://10.0.0.1:2380
-If all members are on one machine, give --force.`,
+  then restart a with --listen-peer-urls=http://10.0.0.1:2380
+If all members run on the same host, pass --force.`,
     });
     for (const url of ['http://127.0.0.1:2380', 'https://[::1]:2380', 'http://0.0.0.0:2380', 'http://[::]:2380']) {
       expect((await check([member('a', url)], 'b', 'http://10.0.0.2:2380')).text, url).toContain('peer-urls=http');
@@ -66,9 +66,9 @@ If all members are on one machine, give --force.`,
   });
 
   it('is refused with the name or the address of another member', async () => {
-    expect((await check(far, 'b', 'http://10.0.0.3:2380')).text).toContain('member id-of-b has the name b already');
-    expect((await check(alone, 'b', 'http://127.0.0.1:2380')).text).toContain('is the address of member a');
-    expect((await check(far, 'c,d', 'http://10.0.0.3:2380')).text).toContain('no comma');
+    expect((await check(far, 'b', 'http://10.0.0.3:2380')).text).toContain('member id-of-b is already named b');
+    expect((await check(alone, 'b', 'http://127.0.0.1:2380')).text).toContain('is already used by member a');
+    expect((await check(far, 'c,d', 'http://10.0.0.3:2380')).text).toContain('cannot contain ","');
   });
 
   it('gets a list in which members that never started have a name, too', () => {

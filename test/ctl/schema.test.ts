@@ -25,18 +25,18 @@ describe.each(stores)('config schema on %s', (name, start) => {
     expect(await set('/a')).toMatchObject({
       code: 1,
       stderr: expect.stringMatching(
-        /^! \/a\/port: expected an integer\nError: 1 value does not fit: the schema was not set/,
+        /^! \/a\/port: expected an integer\nError: cannot set the schema: 1 value does not match/,
       ),
     });
     await ctl('put /a/port 80');
     expect(await set('/a', PORT, ' --plan')).toMatchObject({ code: 2, stdout: expect.stringContaining('Plan only') });
     expect(await ctl('config schema /a/')).toMatchObject({ code: 1, stderr: 'Error: /a/ has no schema\n' });
-    const who = name === 'Roster' ? 'the store checks each write below /a/.' : 'config publish and apply do.';
+    const who = name === 'Roster' ? 'validates every write under /a/.' : 'only config publish and\napply enforce';
     expect(await set('/a')).toMatchObject({ code: 0, stdout: expect.stringContaining(who) });
     expect(await set('/a', PORT, ' --plan')).toMatchObject({ code: 0, stdout: expect.stringContaining('already') });
     expect(JSON.parse((await ctl('config schema /a/')).stdout)).toEqual(JSON.parse(PORT));
     expect((await ctl('config schema')).stdout).toBe('/a/\n/first/\n');
-    expect((await ctl('config schema /a/db/')).stderr).toContain('the schema of /a/ applies to it');
+    expect((await ctl('config schema /a/db/')).stderr).toContain('inherits the schema for /a/');
     expect((await ctl('config schema /a/ --delete')).code).toBe(0);
     expect((await ctl('put /a/port http')).code).toBe(0);
   });
@@ -64,20 +64,22 @@ describe.each(stores)('config schema on %s', (name, start) => {
     ['', 'the file is empty'],
     ['{"properties": {},}', 'JSON allows no comma before }'],
     ['{"port": 8080}', 'standard input: '],
-    ['{"listen": 8080}', 'it has no rule for any key'],
-    [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'a schema has at most 64 KiB'],
+    ['{"listen": 8080}', 'the schema defines no keys'],
+    [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'schemas are limited to 64 KiB'],
   ])('names what is wrong with a file: %#', async (text, cause) => {
     expect(await set('/d/', text)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
   });
 
   it('names the order of its arguments if there is no such file', async () => {
-    expect((await ctl('config schema schema.json /no/web/')).stderr).toContain('name the prefix first, then the file');
+    expect((await ctl('config schema schema.json /no/web/')).stderr).toContain(
+      'specify the prefix first, then the file',
+    );
   });
 
   it('needs --force where services register, and never applies to the records of Roster', async () => {
     await ctl('put /own/web/1 10.0.0.1:80 --ttl 600');
     for (const prefix of ['/services/', '/catalog/web/', '/own/']) {
-      expect(await set(prefix)).toMatchObject({ code: 1, stderr: expect.stringContaining('stops all registrations') });
+      expect(await set(prefix)).toMatchObject({ code: 1, stderr: expect.stringContaining('blocks all registrations') });
       expect((await set(prefix, PORT, ' --force')).code).toBe(0);
     }
     for (const prefix of ['/', '/_roster/failures/']) expect((await set(prefix, PORT, ' --force')).code).toBe(128);
@@ -102,7 +104,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
         for (const flags of ['-m why', '--plan', '-m why --canary 1']) {
           expect(await ctl(`${line} ${flags}`), `${line} ${flags}`).toMatchObject({
             code: 1,
-            stderr: expect.stringContaining('! /f/port: expected at most 65535\nError: 1 value does not fit'),
+            stderr: expect.stringContaining('! /f/port: expected at most 65535\nError: 1 value does not match'),
           });
         }
       }

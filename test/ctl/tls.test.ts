@@ -67,30 +67,31 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     };
     expect(await told(`get a --cacert ${ca}`)).toEqual({
       code: 1,
-      error: 'Error: SERVER: the server demands a client certificate',
-      hint: 'hint: give --cert and --key',
+      error: 'Error: SERVER: the server requires a client certificate',
+      hint: 'hint: pass --cert and --key',
     });
     expect(await told(`get a --cacert ${ca} ${leaf('foreign', foreign)}`)).toEqual({
       code: 1,
-      error: 'Error: SERVER: the server refuses the client certificate (CN=foreign, issued by CN=others)',
-      hint: "hint: give a --cert that the server's --trusted-ca-file has signed",
+      error: 'Error: SERVER: the server rejected the client certificate (CN=foreign, issued by CN=others)',
+      hint: "hint: pass a --cert signed by a CA in the server's --trusted-ca-file",
     });
     expect(await told(`get a --cacert ${ca} ${leaf('old', old)}`)).toEqual({
       code: 1,
-      error: 'Error: SERVER: the server refuses the client certificate: it expired on Jan  1 00:00:00 2021 GMT',
-      hint: 'hint: give --cert and --key that are valid now',
+      error: 'Error: SERVER: the server rejected the client certificate: it expired on Jan  1 00:00:00 2021 GMT',
+      hint: 'hint: pass a currently valid certificate with --cert and --key',
     });
     const forServers = ours.issue('web', { usage: 'serverAuth' });
     expect(await told(`get a --cacert ${ca} ${leaf('web', forServers)}`)).toEqual({
       code: 1,
-      error: 'Error: SERVER: the server refuses the client certificate: its extended key usage is not for clients',
-      hint: 'hint: give a --cert made with the extended key usage clientAuth',
+      error:
+        'Error: SERVER: the server rejected the client certificate: its extended key usage does not allow client authentication',
+      hint: 'hint: pass a --cert that has the clientAuth extended key usage',
     });
     const mixed = `--cert ${cert} --key ${files.write('old-key', old.key)}`;
     expect(await told(`get a --cacert ${ca} ${mixed}`)).toEqual({
       code: 1,
       error: 'Error: the private key does not belong to the client certificate',
-      hint: 'hint: give the --key that --cert was made with',
+      hint: 'hint: pass the --key that matches --cert',
     });
     expect(await told(`get a --cacert ${ca} --cert ${key} --key ${cert}`)).toEqual({
       code: 1,
@@ -104,38 +105,38 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     });
     expect(await told(`get a --cert ${cert} --key ${key}`)).toEqual({
       code: 1,
-      error: expect.stringMatching(/^Error: SERVER: the server's certificate is not trusted: /),
-      hint: "hint: give --cacert with the authority of the server's certificate",
+      error: expect.stringMatching(/^Error: SERVER: the server certificate is not trusted: /),
+      hint: 'hint: pass --cacert with the CA that signed the server certificate',
     });
     expect(await told('get a', 'http://')).toEqual({
       code: 1,
-      error: 'Error: SERVER: the server speaks TLS on this port, and was asked without',
-      hint: 'hint: begin the endpoint with https://; a private authority needs --cacert',
+      error: 'Error: SERVER: the server expects TLS on this port, but the client connected without TLS',
+      hint: 'hint: use an https:// endpoint; for a private CA, also pass --cacert',
     });
     expect(await told('--api 2 --no-sync ls /')).toEqual({
       code: 2,
       error:
-        "Error:  no member of the cluster answered: SERVER: the server's certificate is not trusted: self-signed certificate in certificate chain",
-      hint: "hint: give --ca-file with the authority of the server's certificate",
+        'Error:  no cluster member is reachable: SERVER: the server certificate is not trusted: self-signed certificate in certificate chain',
+      hint: 'hint: pass --ca-file with the CA that signed the server certificate',
     });
     expect(await told(`--api 2 --no-sync --ca-file ${ca} ls /`)).toEqual({
       code: 2,
-      error: 'Error:  no member of the cluster answered: SERVER: the server demands a client certificate',
-      hint: 'hint: give --cert-file and --key-file',
+      error: 'Error:  no cluster member is reachable: SERVER: the server requires a client certificate',
+      hint: 'hint: pass --cert-file and --key-file',
     });
     expect(
       await told(`--api 2 --no-sync --cert-file ${cert} --key-file ${files.write('old-key', old.key)} ls /`),
     ).toEqual({
       code: 2,
       error: expect.stringContaining('SERVER: the private key does not belong to the client certificate'),
-      hint: 'hint: give the --key-file that --cert-file was made with',
+      hint: 'hint: pass the --key-file that matches --cert-file',
     });
     expect((await ctl(`get a --cert ${cert}`)).code).toBe(128);
     const doctor = await ctl(`doctor --cert ${cert} --key ${key}`);
     expect({ code: doctor.code, stdout: doctor.stdout }).toEqual({
       code: 1,
       stdout: expect.stringMatching(
-        /^WRONG: https:\/\/127\.0\.0\.1:\d+ does not answer: .*is not trusted: .*\. Give --cacert/,
+        /^WRONG: https:\/\/127\.0\.0\.1:\d+ does not answer: .*is not trusted: .*\. Pass --cacert/,
       ),
     });
   });

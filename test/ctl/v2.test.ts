@@ -91,8 +91,8 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     expect(stderr).toContain(`cURL Command: curl -X GET http://${store.endpoint}/v2/members`);
     expect(stderr).toContain(`cURL Command: curl -X PUT http://${store.endpoint}/v2/keys/curl -d "value=1&ttl=100"`);
     expect((await ctl('--debug --no-sync set /curl 1')).stderr).not.toContain('v2/members');
-    expect((await ctl('-o yaml ls')).stderr).toContain('there is no output format "yaml"');
-    expect((await ctl('--timeout 5 ls')).stderr).toContain('there is no duration "5"');
+    expect((await ctl('-o yaml ls')).stderr).toContain('unsupported output format "yaml"');
+    expect((await ctl('--timeout 5 ls')).stderr).toContain('invalid duration "5"');
     expect((await ctl('set /a 1 --ttl x')).code).toBe(1);
   });
 
@@ -117,7 +117,7 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
       expect((await ctl('--api 2 -o extended get /old/leased')).stdout).toMatch(/TTL: (?:300|29\d)\n/);
       expect((await ctl('ls /_etcd')).stdout).toBe('/_etcd/config\n');
       await writeFile(file, 'nonsense');
-      expect((await ctl(`import --snap ${file}`)).stderr).toContain('is no snapshot of etcd 0.4');
+      expect((await ctl(`import --snap ${file}`)).stderr).toContain('is not an etcd 0.4 snapshot');
       expect((await ctl(`import --snap ${folder}/none`)).stderr).toBe(`cannot read snapshot file ${folder}/none\n`);
       expect((await ctl(`import --snap ${file} -c 101`)).code).toBe(1);
     } finally {
@@ -149,7 +149,8 @@ describe('a server without the v2 API', () => {
       const { code, stderr } = await rosterctl(['--endpoints', url, '--no-sync', 'ls']);
       expect({ code, stderr }).toEqual({
         code: 4,
-        stderr: 'Error:  the answer is no JSON (HTTP 404)\nhint: does this server have the v2 API? etcd: --enable-v2\n',
+        stderr:
+          'Error:  the response is not JSON (HTTP 404)\nhint: check that the server has the v2 API enabled (etcd: --enable-v2)\n',
       });
     } finally {
       server.close();
@@ -175,7 +176,9 @@ it('rosterctl does not repeat a write at another endpoint when the first one may
     const write = await run('mk --in-order /q x');
     expect({ code: write.code, stderr: write.stderr }).toEqual({
       code: 2,
-      stderr: expect.stringMatching(/^Error: {2}the answer is missing: .*\nhint: it may have been done all the same/),
+      stderr: expect.stringMatching(
+        /^Error: {2}no response received: .*\nhint: the change may still have been applied/,
+      ),
     });
     expect(seen).toEqual(['POST /v2/keys/q']);
     expect((await run('get /q/1')).stdout).toBe('x\n');
