@@ -47,7 +47,9 @@ async function doctor(context: Context, upgrade: boolean): Promise<void> {
   const isWrong = found.some(({ severity }) => severity === 'wrong');
   if (format === 'json') context.print(JSON.stringify(found));
   else {
-    tell(context, found, examined.filter(({ status }) => status !== undefined).length, members.length);
+    // Several endpoints can lead to one member, such as 127.0.0.1 and localhost.
+    const reached = new Set(examined.flatMap(({ status }) => status?.header?.member_id ?? []));
+    tell(context, found, reached.size, members.length);
     const older = examined.filter(({ problems }) => problems === 'older').map(({ endpoint }) => endpoint);
     if (older.length > 0) {
       const what = 'full disks, certificates and addresses are unknown';
@@ -135,6 +137,6 @@ function tell(context: Context, found: readonly Note[], reached: number, members
     context.print(`${LABELS[severity]}: ${text}. ${remedy}`.trimEnd());
   }
   if (found.every(({ severity }) => severity === 'note')) {
-    context.print(`All is well: ${reached} of ${Math.max(members, reached)} members answer, and agree.`);
+    context.print(`${reached}/${Math.max(members, reached)} members healthy`);
   }
 }

@@ -185,7 +185,14 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
 
   it('doctor finds nothing wrong with a healthy single member', async () => {
     const { stdout, code } = await ctl('doctor');
-    expect({ code, stdout }).toEqual({ code: 0, stdout: 'All is well: 1 of 1 members answer, and agree.\n' });
+    expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
+  });
+
+  it('doctor counts a member once when several endpoints lead to it', async () => {
+    const alias = store.endpoint.replace('127.0.0.1', 'localhost');
+    expect(alias).not.toBe(store.endpoint);
+    const { stdout, code } = await ctlOf(() => `${alias},${store.endpoint}`)('doctor');
+    expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
   });
 
   it('make-mirror copies the keys and follows their changes', async () => {
