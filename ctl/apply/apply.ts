@@ -14,7 +14,7 @@ import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
 import { unsupported } from '../output/print.ts';
-import { autoPromote, checkAutoPromote } from '../releases/auto-promote.ts';
+import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import { showOutcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
@@ -30,14 +30,12 @@ import { type Decision, decide } from './decide.ts';
 import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
 import { Ownership } from './ownership.ts';
 
-interface ApplyFlags extends FolderFlags, ShowFlags {
+interface ApplyFlags extends FolderFlags, ShowFlags, AutoPromoteFlags {
   prefix: string;
   name: string;
   plan?: boolean;
   prune?: boolean;
   force?: boolean;
-  canary?: string;
-  everyoneAfter?: string;
   maxTxnOps: number;
 }
 
@@ -52,9 +50,12 @@ export function addApplyCommand(program: Command, context: Context): void {
     .option('--plan', 'show the changes and make none; exit code 2 if there are any')
     .option('--prune', 'delete keys that apply has written and that are no longer in the folder')
     .option('--force', 'overwrite and delete also what others have changed')
-    .option('--canary <which>', 'with -m: first for some programs: 2, 10%, zone=a or instance=web-2')
-    .option('--everyone-after <time>', 'then for everyone, such as 10m, or for nobody if one refuses it')
-    .option('--name <name>', 'distinguishes several folders that are applied to the same prefix', 'default');
+    .option('--canary <which>', 'with -m: first for some programs: 2, 10%, zone=a or instance=web-2');
+  addAutoPromoteFlags(command).option(
+    '--name <name>',
+    'distinguishes several folders that are applied to the same prefix',
+    'default',
+  );
   folderFlags(command)
     .option('--all', 'show all changes, not only the first 50')
     .option('--keys-only', 'show no values, which may be secrets')
@@ -137,7 +138,7 @@ function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
   if (flags.canary !== undefined && globals.message === '') {
     throw new CommandError('--canary tries a release, which needs a reason: -m TEXT', Exit.BAD_ARGUMENTS);
   }
-  checkAutoPromote(flags);
+  readPromoteAfter(flags);
 }
 
 /** Makes the changes as a release: with a reason, `apply` publishes. */
@@ -155,7 +156,8 @@ async function release(
     context.print('Nothing to change.');
     return;
   }
-  const { name: applied, canary, everyoneAfter } = flags;
+  const { name: applied, canary } = flags;
+  const promoteAfter = readPromoteAfter(flags);
   const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied };
   const start = async (lease: bigint): Promise<number> => {
     // The plan has been shown.
@@ -166,8 +168,8 @@ async function release(
     else showOutcome(context, prefix, outcome, flags);
     return outcome.release;
   };
-  if (everyoneAfter === undefined) await start(0n);
-  else await autoPromote(context, prefix, everyoneAfter, start);
+  if (promoteAfter === undefined) await start(0n);
+  else await autoPromote(context, prefix, promoteAfter, start);
 }
 
 function overtaken(prefix: ByteString): CommandError {

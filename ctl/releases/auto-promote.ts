@@ -1,7 +1,8 @@
 /**
- * `--everyone-after`: monitors a canary, and promotes it after a quiet period or aborts it. The canary record is on a
+ * `--promote-after`: monitors a canary, and promotes it after a quiet period or aborts it. The canary record is on a
  * lease of this command, so the canary ends if the command dies.
  */
+import { type Command, Option } from 'commander';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -14,21 +15,50 @@ import { openReader } from './releases.ts';
 const LEASE_SECONDS = 15;
 const POLL_MS = 500;
 
-export function checkAutoPromote({ canary, everyoneAfter }: { canary?: string; everyoneAfter?: string }): void {
-  if (everyoneAfter === undefined || canary !== undefined) return;
-  throw new CommandError('--everyone-after needs --canary', Exit.BAD_ARGUMENTS);
+export interface AutoPromoteFlags {
+  canary?: string;
+  promoteAfter?: string;
+  /** The former name of --promote-after. */
+  everyoneAfter?: string;
+}
+
+interface PromoteAfter {
+  /** The name that the user typed, for error messages. */
+  readonly flag: string;
+  readonly after: string;
+}
+
+export function addAutoPromoteFlags(command: Command): Command {
+  return command
+    .option(
+      '--promote-after <duration>',
+      'wait this long (such as 10m), then promote the canary; abort if an instance rejects it (alias: --everyone-after)',
+    )
+    .addOption(new Option('--everyone-after <duration>').hideHelp());
+}
+
+/** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */
+export function readPromoteAfter({ canary, promoteAfter, everyoneAfter }: AutoPromoteFlags): PromoteAfter | undefined {
+  if (promoteAfter !== undefined && everyoneAfter !== undefined) {
+    throw new CommandError('--everyone-after is an alias of --promote-after; specify only one', Exit.BAD_ARGUMENTS);
+  }
+  const after = promoteAfter ?? everyoneAfter;
+  if (after === undefined) return undefined;
+  const flag = promoteAfter === undefined ? '--everyone-after' : '--promote-after';
+  if (canary === undefined) throw new CommandError(`${flag} requires --canary`, Exit.BAD_ARGUMENTS);
+  return { flag, after };
 }
 
 /** `start` starts the canary on the lease, and returns its release number. */
 export async function autoPromote(
   context: Context,
   prefix: ByteString,
-  after: string,
+  { flag, after }: PromoteAfter,
   start: (lease: bigint) => Promise<number>,
 ): Promise<void> {
   const quietMs = parseDuration(after);
   if (quietMs === undefined || quietMs <= 0) {
-    throw new CommandError(`--everyone-after ${after}: expected a time such as 10m`, Exit.BAD_ARGUMENTS);
+    throw new CommandError(`${flag} ${after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
   }
   const { signal } = context.call;
   const reader = openReader(context);

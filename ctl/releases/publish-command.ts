@@ -6,24 +6,23 @@ import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { unsupported } from '../output/print.ts';
 import { shownKey } from '../state/change-text.ts';
-import { autoPromote, checkAutoPromote } from './auto-promote.ts';
+import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from './auto-promote.ts';
 import { type EditFlags, readEdits } from './edits.ts';
 import { refuseMistyped } from './mistyped.ts';
 import { type PublishFlags, publish } from './publish.ts';
 import { parsePlace } from './releases.ts';
 
-interface CommandFlags extends EditFlags, PublishFlags {
-  everyoneAfter?: string;
-}
+type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags;
 
 export function addPublishCommand(config: Command, context: Context): void {
-  takesBytes(config.command('publish [args...]'), { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
+  const command = config.command('publish [args...]');
+  takesBytes(command, { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
     .usage('<prefix>[@N] [NAME=VALUE]... -m <why> [options]')
     .description('Publishes the keys below a prefix as a numbered release')
     .option('--delete <name>', 'delete an option; can be repeated', (name, names: string[]) => [...names, name], [])
     .option('--from <prefix>', 'copy options with these names from there; db/* is all below db/')
-    .option('--canary <which>', 'only for some programs: 2, 10%, zone=a or instance=web-2')
-    .option('--everyone-after <time>', 'then for everyone, such as 10m, or for nobody if one refuses it')
+    .option('--canary <which>', 'only for some programs: 2, 10%, zone=a or instance=web-2');
+  addAutoPromoteFlags(command)
     .option('--plan', 'show the changes and make none; exit code 2 if there are any')
     .option('--force', 'with @N: also undo what was changed without a release')
     .option('--keys-only', 'show no values, which may be secrets')
@@ -55,12 +54,12 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
   if (isRepeat && options.length + flags.delete.length > 0) {
     throw new CommandError(`${name} is published as it is: make changes in another release`, Exit.BAD_ARGUMENTS);
   }
-  checkAutoPromote(flags);
+  const promoteAfter = readPromoteAfter(flags);
   if (!isRepeat) await refuseMistyped(context, name);
   const edits = isRepeat ? new Map() : await readEdits(context, place.prefix, options, flags);
   const start = (lease: bigint) => publish(context, { place, edits, flags, lease });
-  if (flags.everyoneAfter === undefined || flags.plan === true) await start(0n);
-  else await autoPromote(context, place.prefix, flags.everyoneAfter, start);
+  if (promoteAfter === undefined || flags.plan === true) await start(0n);
+  else await autoPromote(context, place.prefix, promoteAfter, start);
 }
 
 /** Throws a CommandError for a prefix with keys that Roster's programs write. */

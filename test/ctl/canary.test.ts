@@ -102,8 +102,8 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect(releases[0]).toMatchObject({ release: 2, by: 'ann', message: 'For the sale' });
   });
 
-  it('--everyone-after publishes it for everyone after a quiet time, or for nobody if one refuses it', async () => {
-    const trial = ['--canary', '2', '--everyone-after', '4s'];
+  it('--promote-after promotes after the delay, and aborts if an instance rejects the release', async () => {
+    const trial = ['--canary', '2', '--promote-after', '4s'];
     const good = await publish(P, 'pool=20', '-m', 'good', ...trial);
     expect(good).toMatchObject({
       code: 0,
@@ -114,6 +114,34 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected release 3: .*pool/) });
     await settled();
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
+  });
+
+  it('--everyone-after is an alias of --promote-after', async () => {
+    const promoted = await publish(P, 'pool=20', '-m', 'good', '--canary', '2', '--everyone-after', '4s');
+    expect(promoted).toMatchObject({ code: 0, stdout: expect.stringContaining('Published release 2 of /config/web/') });
+    await settled();
+    expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
+  });
+
+  it.each(['config publish', 'apply'])('%s validates --promote-after and its alias', async (name) => {
+    const command = name.split(' ');
+    const args = name === 'apply' ? [await folder({ pool: '20' }), '--prefix', P, '--force'] : [P, 'pool=20'];
+    const errorOf = async (...flags: string[]) => {
+      const { code, stderr } = await run(...command, ...args, '-m', 'why', ...flags);
+      expect(code).not.toBe(0);
+      return stderr;
+    };
+    expect(await errorOf('--canary', '1', '--promote-after', '1s', '--everyone-after', '1s')).toContain(
+      '--everyone-after is an alias of --promote-after; specify only one',
+    );
+    for (const flag of ['--promote-after', '--everyone-after']) {
+      expect(await errorOf(flag, '1s')).toContain(`${flag} requires --canary`);
+      expect(await errorOf('--canary', '1', flag, 'soon')).toContain(`${flag} soon: expected a duration`);
+    }
+    expect(JSON.parse((await run('history', P, '-w', 'json')).stdout).releases).toHaveLength(1);
+    const { stdout: help } = await run(...command, '--help');
+    expect(help).toContain('--promote-after <duration>');
+    expect(help.match(/--everyone-after/g)).toHaveLength(1);
   });
 
   it('apply tries what is in a folder, and knows it as its own when it is for everyone', async () => {
