@@ -71,7 +71,7 @@ export function chooseLogin({ user, password, passwordFile, authJwtToken }: Logi
   if (authJwtToken) return { kind: 'token', token: authJwtToken };
   if (passwordFile) {
     if (user && !user.includes(':') && !password) return { kind: 'password-file', user, passwordFile };
-    throw new UsageError('a password file needs a user name, and no other password');
+    throw new UsageError('a password file requires a username and cannot be combined with another password');
   }
   if (!user) return { kind: 'anonymous' };
   const pair = password ? { user, password } : splitUser(user);
@@ -100,7 +100,7 @@ export function loadCredentials(
       return { user: login.user, password: readPasswordFile(login.passwordFile, options) };
     case 'password-missing':
       throw new UsageError(
-        `the password of user "${login.user}" is missing: write ${login.user}:PASSWORD, or set a password or password file`,
+        `missing password for user "${login.user}": use ${login.user}:PASSWORD, or set a password or password file`,
       );
   }
 }

@@ -6,7 +6,7 @@ import type { Flag, FlagTable } from './table.ts';
 const LINE_LENGTH = 80;
 
 /** Explains how values are written, for `--help`. */
-export const VALUES_HELP = `The value in quotes is the default. Durations look like 300ms, 5s, 1h30m or 1d.
+export const VALUES_HELP = `Defaults are shown in quotes. Specify durations as 300ms, 5s, 1h30m or 1d.
 `;
 
 /** Describes all flags, for `--help`. */

@@ -67,13 +67,14 @@ export function readArguments(
   for (let i = 0; i < args.length; i++) {
     const arg = args[i]!;
     const [, name = operandFlag?.(arg, given), inline] = /^--?([a-zA-Z0-9][\w-]*)(?:=([\s\S]*))?$/.exec(arg) ?? [];
-    if (name === undefined) throw new UsageError(`unexpected argument ${JSON.stringify(arg)}: flags begin with --`);
+    if (name === undefined)
+      throw new UsageError(`unexpected argument ${JSON.stringify(arg)}: flags must start with --`);
     const { boolean, bareValue, help } = kind(name);
     let text = arg.startsWith('-') ? inline : arg;
     if (boolean) text ??= 'true';
     if ((args[i + 1] ?? '-').startsWith('-')) text ??= bareValue;
     text ??= args[++i];
-    if (text === undefined) throw new UsageError(`flag --${name} needs a value: ${help}`);
+    if (text === undefined) throw new UsageError(`flag --${name} requires a value: ${help}`);
     given.push({ name, text });
   }
   return given;

@@ -98,7 +98,7 @@ export function whole(initial: number, min: number, max: number, help: string): 
     help,
     parse(value) {
       const number = /^[+-]?\d+$/.test(value) ? Number(value) : Number.NaN;
-      if (!(number >= min && number <= max)) throw new UsageError(`must be a whole number from ${min} to ${max}`);
+      if (!(number >= min && number <= max)) throw new UsageError(`must be an integer from ${min} to ${max}`);
       return number;
     },
   };
@@ -156,13 +156,13 @@ export function checkUrl(value: string): string {
   try {
     url = new URL(value);
   } catch {
-    throw new UsageError(`${JSON.stringify(value)} is not a URL: write http://host:port, or unix:///path`);
+    throw new UsageError(`${JSON.stringify(value)} is not a valid URL: use http://host:port or unix:///path`);
   }
   if (url.protocol !== 'http:' && url.protocol !== 'https:') {
-    throw new UsageError(`${JSON.stringify(value)} must begin with http://, https://, unix:// or unixs://`);
+    throw new UsageError(`${JSON.stringify(value)} must start with http://, https://, unix:// or unixs://`);
   }
   if (!/^https?:\/\/(?:\[[^\]]+\]|[^:/?#@]+):\d+\/?$/.test(value)) {
-    throw new UsageError(`${JSON.stringify(value)} must be host and port only: http://host:port`);
+    throw new UsageError(`${JSON.stringify(value)} must contain only a host and port, as in http://host:port`);
   }
   return value.replace(/\/$/, '');
 }

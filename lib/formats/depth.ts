@@ -1,6 +1,6 @@
 /** Limit on nested maps and lists, in every format. What reads the result can then use recursion. */
 export const DEPTH_MAX = 100;
-export const TOO_DEEP = `more than ${DEPTH_MAX} levels of maps and lists`;
+export const TOO_DEEP = `more than ${DEPTH_MAX} levels of nested maps and lists`;
 
 /** Looks at one level after the other, because recursion could end the process. */
 export function isTooDeep(data: unknown): boolean {

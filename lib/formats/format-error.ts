@@ -22,7 +22,7 @@ export class FormatError extends Error {
 }
 
 function hintAt(text: string, offset: number): string {
-  if (FENCE.test(text.slice(offset))) return '; remove the lines with ```, which belong to Markdown';
+  if (FENCE.test(text.slice(offset))) return '; remove the Markdown code fences (```)';
   return invisibleHint(text, offset);
 }
 
@@ -41,5 +41,6 @@ function invisibleHint(text: string, offset: number): string {
   const distance = (found: Invisible): number => Math.abs(found.offset - offset);
   const [nearest] = invisibleCharacters(text).sort((a, b) => distance(a) - distance(b));
   if (nearest === undefined || Math.abs(lineAt(text, nearest.offset) - lineAt(text, offset)) > NEAR_LINES) return '';
-  return `; there is a ${nearest.name} at ${placeAt(text, nearest.offset)}: remove it, or type a normal space`;
+  const what = `${/^[aeiou]/.test(nearest.name) ? 'an' : 'a'} ${nearest.name}`;
+  return `; found ${what} at ${placeAt(text, nearest.offset)}: remove it or replace it with a regular space`;
 }

@@ -17,8 +17,8 @@ export function parseJson(text: string): unknown {
 
 /** Returns a hint about common mistakes that the parser's message does not explain. */
 function commonMistake(text: string): string {
-  if (/^\s*(?:\/\/|\/\*)/m.test(text)) return '; JSON has no comments: remove them, or use YAML or TOML';
-  return /,\s*[}\]]/.test(text) ? '; JSON allows no comma before } or ]: remove it' : '';
+  if (/^\s*(?:\/\/|\/\*)/m.test(text)) return '; JSON does not allow comments: remove them or use YAML or TOML';
+  return /,\s*[}\]]/.test(text) ? '; JSON does not allow a trailing comma before } or ]' : '';
 }
 
 /** The parser does not always tell the place. It is the end of the longest beginning that more text could complete. */

@@ -60,7 +60,7 @@ export function parseValues(path: string, bytes: Uint8Array): ValueTree {
     throw refuse(messageOf(error));
   }
   if (root === undefined || root === null) return new Map();
-  if (typeof root !== 'object' || Array.isArray(root)) throw refuse('expected names with values at the top level');
+  if (typeof root !== 'object' || Array.isArray(root)) throw refuse('expected key-value pairs at the top level');
   // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
   const damaged = text.includes('\ufffd') && !Buffer.from(bytes).includes('\ufffd');
   const toTree = (container: object, parent: string): ValueTree => {
@@ -71,7 +71,7 @@ export function parseValues(path: string, bytes: Uint8Array): ValueTree {
       const isContainer = typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate);
       const node = isContainer ? toTree(value, key) : scalar(value);
       if (damaged && !isContainer && `${key}${String(scalar(value))}`.includes('\ufffd')) {
-        throw refuse(`the value of ${key} is not UTF-8; save the file in that encoding`);
+        throw refuse(`the value of ${key} is not valid UTF-8; save the file as UTF-8`);
       }
       tree.set(name, node);
     }

@@ -116,10 +116,12 @@ class Checks {
   #alias(alias: Alias): Extent {
     const found = this.#anchors.get(alias.source);
     if (found === undefined)
-      throw this.#fault(`*${alias.source} needs an anchor &${alias.source} that ends before it`, alias);
+      throw this.#fault(
+        `*${alias.source} must come after the complete definition of the anchor &${alias.source}`,
+        alias,
+      );
     this.#aliased += found.extent.size;
-    if (this.#aliased > ALIASED_MAX)
-      throw this.#fault(`the aliases up to here stand for more than ${ALIASED_MAX} values`, alias);
+    if (this.#aliased > ALIASED_MAX) throw this.#fault(`aliases expand to more than ${ALIASED_MAX} values`, alias);
     // The package searches the whole document for each alias.
     alias.resolve = () => found.node;
     return found.extent;
@@ -154,9 +156,8 @@ class Checks {
     // Somebody wanted to indent the name, or to write a space after it.
     const hidden = key.type === 'PLAIN' ? invisibleCharacters(name) : [];
     if (hidden.some(({ offset }) => offset === 0 || offset === name.length - 1))
-      throw this.#fault('a name begins or ends with an invisible character', key);
-    if (this.#uniqueNames && names.has(name))
-      throw this.#fault(`the name ${JSON.stringify(name)} appears twice in one map`, key);
+      throw this.#fault('a key starts or ends with an invisible character', key);
+    if (this.#uniqueNames && names.has(name)) throw this.#fault(`duplicate key ${JSON.stringify(name)}`, key);
     names.add(name);
   }
 

@@ -22,7 +22,7 @@ function item(of: GoValue, index: GoValue): GoValue {
     return typeof of === 'string' ? new GoInteger('uint8', BigInt(of.charCodeAt(at))) : of.at(at);
   }
   if (of instanceof GoMap) {
-    if (typeof index !== 'string') throw new GoCallError(`the map's keys are strings, not ${typeName(index)}`);
+    if (typeof index !== 'string') throw new GoCallError(`map keys must be strings, not ${typeName(index)}`);
     return of.entries.get(index) ?? null;
   }
   if (of === undefined || of === null) throw new GoCallError('cannot index nil');
@@ -31,15 +31,14 @@ function item(of: GoValue, index: GoValue): GoValue {
 
 function slice(of: GoValue, indexes: readonly GoValue[]): GoValue {
   if (of === undefined || of === null) throw new GoCallError('cannot slice nil');
-  if (indexes.length > 3) throw new GoCallError(`at most three positions are allowed, not ${indexes.length}`);
+  if (indexes.length > 3) throw new GoCallError(`too many slice indexes: ${indexes.length}`);
   if (typeof of !== 'string' && !(of instanceof GoList))
     throw new GoCallError(`cannot slice a value of type ${typeName(of)}`);
-  if (typeof of === 'string' && indexes.length === 3)
-    throw new GoCallError('at most two positions are allowed for a string');
+  if (typeof of === 'string' && indexes.length === 3) throw new GoCallError('cannot slice a string with three indexes');
   const limit = typeof of === 'string' ? of.length : of.capacity;
   const [from = 0, to = of.length, most] = indexes.map((index) => position(index, limit));
-  if (from > to) throw new GoCallError(`the slice ends before it starts: ${from} > ${to}`);
-  if (most !== undefined && to > most) throw new GoCallError(`the slice ends before it starts: ${to} > ${most}`);
+  if (from > to) throw new GoCallError(`invalid slice index: ${from} > ${to}`);
+  if (most !== undefined && to > most) throw new GoCallError(`invalid slice index: ${to} > ${most}`);
   return of.slice(from, to);
 }
 

@@ -35,6 +35,6 @@ export function numberValue({ text, int, float, complex }: NumberLiteral): GoVal
   if (complex !== undefined) return new GoComplex(...complex);
   const isHexInteger = /^0[xX][^pP]*$/.test(text);
   if (float !== undefined && !isHexInteger && !text.startsWith("'") && /[.eEpP]/.test(text)) return float;
-  if (int === undefined || int > INT_MAX) throw new GoCallError(`${text} does not fit into 64 bits`);
+  if (int === undefined || int > INT_MAX) throw new GoCallError(`${text} does not fit in 64 bits`);
   return int;
 }

@@ -27,9 +27,7 @@ export class Budget {
   spend(steps: number): void {
     this.#left -= steps;
     if (this.#left < 0) {
-      throw new GoCallError(
-        `the template was stopped after ${STEPS_MAX} steps: it has an endless loop or does too much work`,
-      );
+      throw new GoCallError(`the template exceeded the limit of ${STEPS_MAX} steps; check for an infinite loop`);
     }
   }
 
@@ -60,7 +58,7 @@ export class Budget {
   /** Counts a text of `bytes` bytes, of which `added` are new. Must be called before the text is created. */
   make(bytes: number, added = bytes): void {
     if (bytes > TEXT_BYTES_MAX)
-      throw new GoCallError(`the template creates a text of more than ${TEXT_BYTES_MAX} bytes`);
+      throw new GoCallError(`the template creates a string of more than ${TEXT_BYTES_MAX} bytes`);
     this.read(added);
   }
 }

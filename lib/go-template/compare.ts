@@ -86,7 +86,7 @@ export const comparisons: Readonly<Record<string, GoFunction>> = {
     parameters: ['value'],
     variadic: 'value',
     run: ([first, ...others]) => {
-      if (others.length === 0) throw new GoCallError('a second value to compare with is missing');
+      if (others.length === 0) throw new GoCallError('missing argument for comparison');
       return others.some((other) => equal(first, other));
     },
   },

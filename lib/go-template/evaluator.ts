@@ -173,7 +173,7 @@ export class Evaluator {
     const wanted = parameters.length;
     if (variadic === undefined ? count === wanted : count >= wanted) return;
     const expected = `${variadic === undefined ? '' : 'at least '}${wanted}`;
-    throw new GoCallError(`wrong number of arguments for ${excerpt(name)}: ${expected} expected, ${count} given`);
+    throw new GoCallError(`wrong number of arguments for ${excerpt(name)}: expected ${expected}, got ${count}`);
   }
 
   /** Evaluates the arguments and checks them against the parameter types. */

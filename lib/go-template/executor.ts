@@ -34,7 +34,7 @@ function* itemsOf(value: GoValue, variables: number): Generator<[GoValue, GoValu
   } else if (value instanceof GoMap) {
     for (const key of value.sortedKeys()) yield [key, value.entries.get(key)];
   } else if (typeof value === 'bigint' || value instanceof GoInteger) {
-    if (variables > 1) throw new GoCallError('a range over a number sets one variable, not two');
+    if (variables > 1) throw new GoCallError('cannot use two variables to range over a number');
     const end = value instanceof GoInteger ? value.value : value;
     for (let i = 0n; i < end; i++) yield [undefined, value instanceof GoInteger ? new GoInteger(value.type, i) : i];
   } else throw new GoCallError(`cannot range over a value of type ${typeName(value)}`);
@@ -65,7 +65,7 @@ export class Executor {
       if (error instanceof GoCallError) throw this.#located(error.message);
       // V8 throws a RangeError for a stack overflow and for a string that is too long.
       if (error instanceof RangeError)
-        throw this.#located('the template is nested too deeply or creates a text that is too long');
+        throw this.#located('the template is nested too deeply or creates a string that is too long');
       throw error;
     }
   }

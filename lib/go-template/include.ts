@@ -28,6 +28,8 @@ export const include: GoFunction = {
     const file = byteStringToText(name as ByteString);
     const output = context.include?.(file, dot);
     if (output !== undefined) return output;
-    throw new GoCallError(`there is no file ${JSON.stringify(file)} in the templates folder; the name must be literal`);
+    throw new GoCallError(
+      `file ${JSON.stringify(file)} not found in the templates directory; the name must be a string literal`,
+    );
   },
 };

@@ -29,7 +29,7 @@ function parse(text: ByteString): unknown {
   try {
     return JSON.parse(Buffer.from(text, 'latin1').toString('utf8'));
   } catch {
-    throw new GoCallError('the text is not JSON');
+    throw new GoCallError('invalid JSON');
   }
 }
 
@@ -95,7 +95,7 @@ export function writeJson(value: GoValue, budget: Budget, space = ''): ByteStrin
     if (item instanceof GoInteger) return String(item.value);
     if (item instanceof GoTime) return quote(item.format('2006-01-02T15:04:05.999999999Z07:00'));
     if (item instanceof GoComplex || (typeof item === 'number' && !Number.isFinite(item))) {
-      throw new GoCallError('JSON has no such number');
+      throw new GoCallError('NaN, infinity and complex numbers cannot be encoded as JSON');
     }
     // Go keeps the sign of zero.
     if (typeof item === 'bigint' || typeof item === 'number') return Object.is(item, -0) ? '-0' : String(item);

@@ -128,10 +128,10 @@ class Lexer {
       if (kind === 'left paren') parens++;
       if (kind === 'right paren' && --parens < 0) {
         this.#tokens.pop();
-        return this.#fail('")" without a "("', at);
+        return this.#fail('unmatched ")"', at);
       }
     }
-    if (parens > 0) return this.#fail('"(" without a ")"');
+    if (parens > 0) return this.#fail('unclosed "("');
     this.#push('close', '}}', this.#at + this.#closeLength() - 2);
     this.#skipClose();
     return true;

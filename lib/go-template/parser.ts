@@ -169,7 +169,7 @@ class Parser {
       }
       statements.push(item);
     }
-    return this.#fail('the file ends before {{end}}');
+    return this.#fail('unexpected end of file: missing {{end}}');
   }
 
   #enter(): void {
@@ -271,7 +271,7 @@ class Parser {
       if (!OPERANDS.has(token.kind)) this.#unexpected(token, context);
       commands.push(this.#command());
     }
-    if (commands.length === 0) this.#fail(`${context} needs a value`);
+    if (commands.length === 0) this.#fail(`missing value for ${context}`);
     const constant = commands.findIndex((command, index) => index > 0 && CONSTANTS.has(command.operands[0].kind));
     if (constant > 0)
       this.#fail(`part ${constant + 1} of the pipeline is not a function and cannot use the previous result`);
@@ -321,7 +321,7 @@ class Parser {
       break;
     }
     const [first, ...others] = operands;
-    if (first === undefined) this.#fail('a part of the pipeline is empty');
+    if (first === undefined) this.#fail('empty command in pipeline');
     return { kind: 'command', at, operands: [first, ...others] };
   }
 

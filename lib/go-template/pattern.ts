@@ -63,7 +63,7 @@ function run<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T
   try {
     return script.runInContext(sandbox, { timeout }) as T;
   } catch {
-    throw new PatternError(`the pattern takes more than ${timeout} ms for this text`);
+    throw new PatternError(`pattern matching timed out after ${timeout} ms`);
   } finally {
     Object.assign(sandbox, { text: '', texts: [], by: '' });
   }

@@ -22,7 +22,7 @@ const functions: ReadonlyMap<string, GoFunction> = new Map(
 
 function missingFunction(name: string): string | undefined {
   if (functions.has(name)) return undefined;
-  return decryptingFunctions.has(name) ? ': values encrypted with PGP cannot be read; store them as plain text' : '';
+  return decryptingFunctions.has(name) ? ': PGP-encrypted values are not supported; store them as plain text' : '';
 }
 
 /** Files that templates include, by name. */
@@ -52,8 +52,7 @@ export class GoTemplate {
 
   #run(context: RenderContext, data: GoValue, depth: number): ByteString {
     const includeFile = (name: string, dot: GoValue): ByteString | undefined => {
-      if (depth === INCLUDE_DEPTH_MAX)
-        throw new GoCallError(`more than ${INCLUDE_DEPTH_MAX} includes within each other`);
+      if (depth === INCLUDE_DEPTH_MAX) throw new GoCallError(`more than ${INCLUDE_DEPTH_MAX} nested includes`);
       const file = this.#includes.get(name);
       return file === undefined ? undefined : file.#run(context, dot, depth + 1);
     };

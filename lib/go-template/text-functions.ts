@@ -48,22 +48,23 @@ function replace(text: ByteString, old: ByteString, by: ByteString, count: bigin
 }
 
 function atoi(text: ByteString): bigint {
-  if (!/^[+-]?[0-9]+$/.test(text)) throw new GoCallError('the text is not a whole number');
+  if (!/^[+-]?[0-9]+$/.test(text)) throw new GoCallError('the string is not an integer');
   const digits = text.replace(/^[+-]?0*(?=[0-9])/, '');
   const value = digits.length > 20 ? INT_MAX + 1n : BigInt(text.startsWith('-') ? `-${digits}` : digits);
-  if (value < INT_MIN || value > INT_MAX) throw new GoCallError('the number does not fit into 64 bits');
+  if (value < INT_MIN || value > INT_MAX) throw new GoCallError('the number does not fit in 64 bits');
   return value;
 }
 
 function parseBool(text: ByteString): boolean {
   const value = parseGoBoolean(text);
-  if (value === undefined) throw new GoCallError('the text is neither true nor false');
+  if (value === undefined) throw new GoCallError('the string is not a boolean');
   return value;
 }
 
 function decodeBase64(text: ByteString): ByteString {
   const clean = text.replace(/[\r\n]/g, '');
-  if (clean.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(clean)) throw new GoCallError('the text is not base64');
+  if (clean.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(clean))
+    throw new GoCallError('the string is not valid base64');
   return Buffer.from(clean, 'base64').toString('latin1');
 }
 

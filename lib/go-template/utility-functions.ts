@@ -45,7 +45,7 @@ function anyList(items: GoValue[], budget: Budget): GoList {
 }
 
 function choose(yes: GoValue, no: GoValue, condition: GoValue): GoValue {
-  if (typeof condition !== 'boolean') throw new GoCallError('the condition is neither true nor false');
+  if (typeof condition !== 'boolean') throw new GoCallError('the condition must be a boolean');
   return condition ? yes : no;
 }
 
@@ -115,7 +115,7 @@ function formatFunction(run: (text: ByteString) => ByteString): GoFunction {
     parameters: ['any'],
     run: ([value], { budget }) => {
       if (value === undefined || value === null || !/^(?:string|bigint|number|boolean)$/.test(typeof value)) {
-        throw new GoCallError(`expected a text, but the value is of type ${typeName(value)}`);
+        throw new GoCallError(`expected a string, but the value is of type ${typeName(value)}`);
       }
       const text = print([value], budget);
       budget.spend(text.length);

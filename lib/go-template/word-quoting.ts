@@ -32,19 +32,18 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
   nginxQuote: {
     plain: /^[^\0-\x20\x7f"'\\#$;{}]+$/,
     escapes: { ...BACKSLASH_AND_QUOTE, ...LINE_ENDS },
-    dollarFault:
-      'nginx would read the dollar sign in the text as the beginning of a variable, and has no escape for it',
+    dollarFault: 'the string contains a dollar sign, which nginx treats as a variable and cannot escape',
   },
   systemdQuote: {
     plain: /^[\w@+=:,./-]+$/,
     escapes: { ...BACKSLASH_AND_QUOTE, ...LINE_ENDS, '%': '%%' },
     dollarFault:
-      'a dollar sign in the text means different things in the lines of a unit; write the text with shellQuote into a file for EnvironmentFile=',
+      'the string contains a dollar sign, whose meaning varies between systemd directives; use shellQuote and an EnvironmentFile= instead',
   },
 };
 
 function quoted(text: ByteString, { plain, escapes, dollarFault }: Syntax): ByteString {
-  if (text.includes('\0')) throw new GoCallError('the text contains a zero byte, which no word can hold');
+  if (text.includes('\0')) throw new GoCallError('the string contains a NUL byte, which cannot be quoted');
   if (dollarFault !== undefined && text.includes('$')) throw new GoCallError(dollarFault);
   if (plain.test(text)) return text;
   return `"${text.replace(/[\\"$`%\n\r]/g, (char) => escapes[char] ?? char)}"`;

@@ -57,8 +57,8 @@ export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}
     const bytes = readBytes();
     try {
       const password = decodeText(bytes).replace(/[\r\n]+$/, '');
-      if (password === '') throw new Error('it is empty');
-      if (password.includes('\n')) throw new Error('it has more than one line');
+      if (password === '') throw new Error('the file is empty');
+      if (password.includes('\n')) throw new Error('the file has more than one line');
       return password;
     } catch (error) {
       throw unusable(`cannot use the password file ${path}`, error);
@@ -71,7 +71,7 @@ export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}
 function fileReader(path: string, label: string): () => Buffer {
   // The error of a failed read would quote the key.
   if (typeof path !== 'string' || path.includes('-----BEGIN')) {
-    throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected the path of a file for ${label}`);
+    throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected a file path for ${label}`);
   }
   let piped: Buffer | undefined;
   return () => {

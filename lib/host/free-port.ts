@@ -20,7 +20,7 @@ export async function freePort(): Promise<number> {
     given.add(port);
     return port;
   }
-  throw new Error(`no free port among ${ATTEMPTS_MAX} tried from ${FIRST} to ${AFTER_LAST - 1}`);
+  throw new Error(`no free port found between ${FIRST} and ${AFTER_LAST - 1} after ${ATTEMPTS_MAX} attempts`);
 }
 
 function isFree(port: number): Promise<boolean> {

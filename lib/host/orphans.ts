@@ -27,7 +27,7 @@ export async function collectOrphans(log: Logger): Promise<() => void> {
   if (process.pid !== 1) return () => {};
   const koffi = await import('koffi').catch(() => undefined);
   if (koffi === undefined) {
-    log.warn({}, 'cannot reap orphaned processes; run the container with --init or install the package koffi');
+    log.warn({}, 'cannot reap orphaned processes; run the container with --init or install the koffi package');
     return () => {};
   }
   const wait = koffi.load(null).func('int waitpid(int pid, void *status, int options)') as (

@@ -24,13 +24,13 @@ export function checkPem({ ca, cert, key }: Pem): void {
   };
   // Node passes over authorities that it cannot read.
   if (ca !== undefined && !Buffer.from(ca as string).includes('CERTIFICATE-----')) {
-    throw refuse('the file of authorities has no certificate in PEM form');
+    throw refuse('the CA file contains no certificate in PEM format');
   }
   if (cert !== undefined) {
-    check({ cert: Buffer.from(cert as string) }, 'the client certificate is no certificate in PEM form');
+    check({ cert: Buffer.from(cert as string) }, 'the client certificate is not a valid certificate in PEM format');
   }
   if (key !== undefined) {
-    check({ key: Buffer.from(key as string) }, 'the private key is no key in PEM form, or has a passphrase');
+    check({ key: Buffer.from(key as string) }, 'the private key is not in PEM format or is protected by a passphrase');
   }
   if (cert !== undefined && key !== undefined) {
     const pair = { cert: Buffer.from(cert as string), key: Buffer.from(key as string) };

@@ -43,10 +43,10 @@ export function watchTlsFiles(server: Server, files: TlsFiles, log: Logger): voi
       if (text === used) return;
       server.setSecureContext(options);
       used = text;
-      log.info({ file: files.cert }, 'new certificate in use');
+      log.info({ file: files.cert }, 'loaded the new certificate');
     } catch (error) {
       const reason = messageOf(error);
-      if (reason !== lastError) log.warn({ reason }, 'cannot use the new certificate; the last one stays in use');
+      if (reason !== lastError) log.warn({ reason }, 'cannot load the new certificate; still using the previous one');
       lastError = reason;
     }
   }, REREAD_MS);

@@ -27,10 +27,10 @@ function findRejection(host: string, origin: string | undefined, names: readonly
   const name = normalizeName(host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1'));
   const isAllowed = names.some((own) => name === own || (own.startsWith('.') && name.endsWith(own)));
   if (!isPrivateName(name) && !isAllowed) {
-    return `the Host header names "${name}", which may be a website; use the IP address or host name of this machine, or start the agent with --allow-host ${name}`;
+    return `Host header "${name}" is not allowed; use this node's IP address or hostname, or start the agent with --allow-host ${name}`;
   }
   if (origin === undefined || origin.replace(/^https?:\/\//, '') === host) return undefined;
-  return `the request comes from a page of another site (Origin: ${origin})`;
+  return `cross-origin requests are not allowed (Origin: ${origin})`;
 }
 
 const normalizeName = (name: string): string => name.toLowerCase().replace(/\.$/, '');

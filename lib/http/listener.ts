@@ -98,6 +98,6 @@ async function removeStaleSocket(path: string): Promise<void> {
     // Any other error, such as a missing permission, may mean that a process listens.
     probe.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED'));
   });
-  if (inUse) throw new Error(`another process listens on ${path}`);
+  if (inUse) throw new Error(`another process is already listening on ${path}`);
   rmSync(path, { force: true });
 }

@@ -65,7 +65,7 @@ describe.each(Object.entries(CONNECTIONS))('the ETCDCTL_* variables in %s', (_na
 
   it('rejects a password file together with another password', async () => {
     await expect(read({ ETCDCTL_USER: 'web:p', ETCDCTL_PASSWORD_FILE: '/run/password' })).rejects.toThrow(
-      'a password file needs a user name, and no other password',
+      'a password file requires a username and cannot be combined with another password',
     );
   });
 

@@ -32,20 +32,20 @@ describe('a file that does not parse', () => {
     ],
     ['json', '{"a": 1', "Expected ',' or '}' after property value in JSON at line 1, column 8"],
     ['json', '{"a": [1, 2}', "Expected ',' or ']' after array element in JSON at line 1, column 12"],
-    ['json', '{"a": 1,}', 'JSON allows no comma before } or ]: remove it at line 1, column 9'],
+    ['json', '{"a": 1,}', 'JSON does not allow a trailing comma before } or ] at line 1, column 9'],
     ['yaml', 'a: 1\nb: c: d\n', 'at line 2, column 4'],
   ] as const)('%s %j has a message with its place', (format, text, message) => {
     expect(faultOf(format, text).message).toContain(message);
   });
 
   it.each([
-    ['toml', 'a = 1\nb =\u00a02\n', 'there is a no-break space (U+00A0) at line 2, column 4'],
-    ['toml', 'a = 1\n\u200bb = 2\n', 'there is a zero-width space (U+200B) at line 2, column 1'],
-    ['json', '{\n  "a":\u00a01\n}', 'there is a no-break space (U+00A0) at line 2, column 7'],
-    ['json', '{\u2028"a": 1}', 'there is a line separator (U+2028) at line 1, column 2'],
-    ['yaml', 'db:\n  host:\u00a0db1\n  port: 5432\n', 'there is a no-break space (U+00A0) at line 2, column 8'],
-    ['yaml', 'db:\n  host: db1\n\u00a0\u00a0port: 5432\n', 'there is a no-break space (U+00A0) at line 3, column 1'],
-    ['yaml', 'a: 1\n\u00a0b: 2\n', 'there is a no-break space (U+00A0) at line 2, column 1'],
+    ['toml', 'a = 1\nb =\u00a02\n', 'found a no-break space (U+00A0) at line 2, column 4'],
+    ['toml', 'a = 1\n\u200bb = 2\n', 'found a zero-width space (U+200B) at line 2, column 1'],
+    ['json', '{\n  "a":\u00a01\n}', 'found a no-break space (U+00A0) at line 2, column 7'],
+    ['json', '{\u2028"a": 1}', 'found a line separator (U+2028) at line 1, column 2'],
+    ['yaml', 'db:\n  host:\u00a0db1\n  port: 5432\n', 'found a no-break space (U+00A0) at line 2, column 8'],
+    ['yaml', 'db:\n  host: db1\n\u00a0\u00a0port: 5432\n', 'found a no-break space (U+00A0) at line 3, column 1'],
+    ['yaml', 'a: 1\n\u00a0b: 2\n', 'found a no-break space (U+00A0) at line 2, column 1'],
   ] as const)('%s %j names the invisible character', (format, text, message) => {
     expect(faultOf(format, text).message).toContain(message);
   });
@@ -62,7 +62,7 @@ describe('a file that does not parse', () => {
   });
 
   it.each(['toml', 'yaml', 'json'] as const)('%s names the fence of Markdown', (format) => {
-    expect(faultOf(format, `\`\`\`${format}\na\n\`\`\`\n`).message).toContain('remove the lines with ```');
+    expect(faultOf(format, `\`\`\`${format}\na\n\`\`\`\n`).message).toContain('remove the Markdown code fences (```)');
   });
 
   it('does not blame an invisible character far away', () => {

@@ -22,7 +22,7 @@ describe('a value', () => {
     [{ type: 'integer' }, '', 'expected an integer'],
     [{ type: 'integer' }, '1.0', 'expected an integer'],
     [{ type: 'integer' }, '0x10', 'expected an integer'],
-    [{ type: 'integer' }, '8080\n', 'expected an integer without spaces or a line end'],
+    [{ type: 'integer' }, '8080\n', 'expected an integer without surrounding whitespace or a trailing newline'],
     [{ type: 'number' }, '1.5e3', undefined],
     [{ type: 'number' }, '1e999', 'expected a number'],
     [{ type: 'number', multipleOf: 0.1 }, '0.3', undefined],
@@ -36,7 +36,7 @@ describe('a value', () => {
     [{ const: false }, 'yes', 'expected false'],
     [{ type: 'string', maxLength: 2 }, '😀😀', undefined],
     [{ type: 'string', minLength: 1 }, '', 'expected at least 1 character'],
-    [{ pattern: '^[a-z]+$' }, '11', 'expected a match of ^[a-z]+$'],
+    [{ pattern: '^[a-z]+$' }, '11', 'expected a value matching ^[a-z]+$'],
     [{ pattern: '^\\w\\_$' }, 'a_', undefined],
     [{ format: 'ipv4' }, '10.0.0.256', 'expected the format ipv4'],
     [{ format: 'of-my-own' }, 'anything', undefined],
@@ -45,15 +45,15 @@ describe('a value', () => {
     [{ type: ['integer', 'null'] }, 'null', undefined],
     [{ type: 'integer', nullable: true }, 'x', 'expected an integer or null'],
     [{ anyOf: [{ type: 'null' }, { type: 'integer', maximum: 5 }] }, '6', 'expected at most 5'],
-    [{ oneOf: [{ multipleOf: 2 }, { multipleOf: 3 }] }, '6', 'more than one of "oneOf" fits'],
-    [{ type: 'integer', not: { const: 22 } }, '22', 'the rule "not" forbids this value'],
-    [false, '1', 'the schema allows nothing here'],
+    [{ oneOf: [{ multipleOf: 2 }, { multipleOf: 3 }] }, '6', 'matches more than one "oneOf" schema'],
+    [{ type: 'integer', not: { const: 22 } }, '22', 'must not match the "not" schema'],
+    [false, '1', 'the schema does not allow a value here'],
   ])('of %j: %j', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
 
   it('may be any bytes unless the schema asks for a type', () => {
     const schema = new Schema({ properties: { logo: { title: 'Logo' }, name: { type: 'string' } } }, KEY_SYNTAX);
     expect(brokenRule(schema, 'logo', '\xff\x00')).toBeUndefined();
-    expect(brokenRule(schema, 'name', '\xff\x00')).toBe('expected a text in UTF-8');
+    expect(brokenRule(schema, 'name', '\xff\x00')).toBe('expected a UTF-8 string');
   });
 });
 
@@ -75,17 +75,17 @@ describe('a key', () => {
     ['db/pool', '40', undefined],
     ['db//pool', '41', 'expected at most 40'],
     ['db/other/deep', 'x', undefined],
-    ['db', '{"pool": 1}', 'expected the name "host"'],
-    ['port/x', '1', 'expected an integer in place of a folder'],
-    ['prot', '1', 'unknown name; did you mean "port"?'],
-    ['constructor', '1', 'unknown name'],
-    ['__proto__', '1', 'unknown name'],
+    ['db', '{"pool": 1}', 'missing required property "host"'],
+    ['port/x', '1', 'expected an integer instead of nested keys'],
+    ['prot', '1', 'unknown property; did you mean "port"?'],
+    ['constructor', '1', 'unknown property'],
+    ['__proto__', '1', 'unknown property'],
     ['größe', 'x', 'expected an integer'],
     ['feature-a', 'maybe', 'expected true or false'],
     ['hosts/1', 'db1', undefined],
     ['hosts/1', 'a b', 'expected the format hostname'],
     ['hosts/2', 'db1', 'expected at most 2 items'],
-    ['hosts/first', 'db1', 'expected a list in place of a folder'],
+    ['hosts/first', 'db1', 'expected a list instead of nested keys'],
     ['', 'the prefix itself', undefined],
     ['db/'.repeat(101), '', 'the key has more than 100 levels'],
   ])('%s = %j', (key, value, rule) => expect(check(schema, key, value)).toBe(rule));
@@ -125,14 +125,14 @@ describe('a document', () => {
   it.each([
     ['a.json', '\ufeff{"servers": [{"port": 1}]}\r\n', undefined],
     ['a.json', '{"servers": [{"port": "1"}]}', 'at servers.0.port: expected an integer'],
-    ['a.json', '{"servers": [{"a": 1, "b": 2}, {"b": 2, "a": 1}]}', 'at servers: expected no item twice'],
+    ['a.json', '{"servers": [{"a": 1, "b": 2}, {"b": 2, "a": 1}]}', 'at servers: expected unique items'],
     ['a.json', '[]', 'expected an object'],
     ['a.YML', 'servers:\n  - port: x\n', 'at servers.0.port: expected an integer'],
     ['a.yaml', 'servers:\n  - &a { port: 1 }\n  - { <<: *a, b: 1 }\n', undefined],
     // Nothing of the value is in a message.
-    ['a.json', '{\n"servers": hunter2}', 'expected an object in JSON (line 2 is not valid)'],
-    ['a.yaml', 'servers: *hunter2', 'expected an object in YAML (line 1 is not valid)'],
-    ['a.json', '{"hunter2": 1}', 'at *: unknown name'],
+    ['a.json', '{\n"servers": hunter2}', 'expected an object in JSON (syntax error on line 2)'],
+    ['a.yaml', 'servers: *hunter2', 'expected an object in YAML (syntax error on line 1)'],
+    ['a.json', '{"hunter2": 1}', 'at *: unknown property'],
     ['a.json', '{"tokens": {"hunter2": "x"}}', 'at tokens.*: expected an integer'],
   ])('%s = %j', (name, value, rule) => expect(ofValue(rules, value, name)).toBe(rule));
 
@@ -167,9 +167,9 @@ describe('a sealed text', () => {
     [{ type: 'integer' }, SECRET, undefined],
     [{ enum: ['a'] }, '{cipher}00ff', undefined],
     [{ type: 'string', not: { const: 'a' } }, SECRET, undefined],
-    [false, SECRET, 'the schema allows nothing here'],
+    [false, SECRET, 'the schema does not allow a value here'],
     [url, `postgres://web:${SECRET}@db1`, undefined],
-    [url, `mysql://web:${SECRET}@db1`, `expected a match of ${url.pattern}`],
+    [url, `mysql://web:${SECRET}@db1`, `expected a value matching ${url.pattern}`],
     [{ anyOf: [login, { type: 'null' }] }, `{"pin": "${SECRET}"}`, undefined],
     [login, `{"pin": ${SECRET}, "user": "anna"}`, 'at user: expected at most 3 characters'],
   ])('in %j: %s', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
@@ -177,18 +177,21 @@ describe('a sealed text', () => {
 
 describe('a schema', () => {
   it.each([
-    ['{"properties": {}', /^not JSON: /],
-    ['[]', /^a schema is an object/],
-    ['{"propertys": {}}', /^#\/propertys is not a keyword: did you mean properties\?/],
-    ['{"properties": {"a": {"max": 1}}}', /^#\/properties\/a\/max is not a keyword: did you mean maximum\?/],
+    ['{"properties": {}', /^invalid JSON: /],
+    ['[]', /^a schema must be an object/],
+    ['{"propertys": {}}', /^#\/propertys is not a known keyword: did you mean properties\?/],
+    ['{"properties": {"a": {"max": 1}}}', /^#\/properties\/a\/max is not a known keyword: did you mean maximum\?/],
     ['{"properties": {"a": "integer"}}', /^#\/properties\/a must be a schema/],
     ['{"properties": {"a": {"type": "int"}}}', /^#\/properties\/a\/type must be one of null, boolean, integer/],
     ['{"properties": {"a": {"maximum": "5"}}}', /^#\/properties\/a\/maximum must be a number$/],
-    ['{"patternProperties": {"(?i)a": true}}', /^#\/patternProperties: \(\?i\)a is not a regular expression/],
-    ['{"unevaluatedProperties": false}', /Roster cannot check this rule$/],
-    ['{"$ref": "https://example.com/a.json"}', /must point into this schema/],
-    ['{"$ref": "#/$defs/a"}', /the schema has no #\/\$defs\/a$/],
-    ['{"$ref": "#/$defs/a", "$defs": {"a": {"anyOf": [{"$ref": "#"}]}}}', /refers to itself/],
+    [
+      '{"patternProperties": {"(?i)a": true}}',
+      /^#\/patternProperties: \(\?i\)a is not a valid JavaScript regular expression/,
+    ],
+    ['{"unevaluatedProperties": false}', /this keyword is not supported$/],
+    ['{"$ref": "https://example.com/a.json"}', /must refer to a location in this schema/],
+    ['{"$ref": "#/$defs/a"}', /#\/\$defs\/a is not defined in the schema$/],
+    ['{"$ref": "#/$defs/a", "$defs": {"a": {"anyOf": [{"$ref": "#"}]}}}', /has a circular reference/],
   ])('is refused: %s', (text, message) => expect(() => Schema.parse(text, KEY_SYNTAX)).toThrow(message));
 
   it('may have annotations, keywords of others, and folders of any depth', () => {

@@ -26,7 +26,7 @@ const nested: [string, (levels: number) => string][] = [
 describe('YAML', () => {
   describe.each(nested)('with nested %s', (_name, text) => {
     it(`has at most ${DEPTH_MAX} levels`, () => {
-      const message = `more than ${DEPTH_MAX} levels of maps and lists at line `;
+      const message = `more than ${DEPTH_MAX} levels of nested maps and lists at line `;
       for (const levels of [DEPTH_MAX + 2, 2_000]) {
         expect(() => read(text(levels))).toThrow(message);
         expect(() => read(text(levels), { schema: 'failsafe' })).toThrow(message);
@@ -46,9 +46,9 @@ describe('YAML', () => {
 
   it.each([
     ['a: 1\nb: c: d\n', 2, 'Nested mappings are not allowed in compact mappings at line 2, column 4'],
-    ['a: 1\nb: 2\na: 3\n', 3, 'the name "a" appears twice in one map at line 3, column 1'],
-    ['a: 1\nb: *c\n', 2, '*c needs an anchor &c that ends before it at line 2, column 4'],
-    ['a: &a [1, *a]\n', 1, '*a needs an anchor &a that ends before it'],
+    ['a: 1\nb: 2\na: 3\n', 3, 'duplicate key "a" at line 3, column 1'],
+    ['a: 1\nb: *c\n', 2, '*c must come after the complete definition of the anchor &c at line 2, column 4'],
+    ['a: &a [1, *a]\n', 1, '*a must come after the complete definition of the anchor &a'],
     ['a: 1\n---\n- b\n- {<<: 5}\n', 3, 'Merge sources must be maps or map aliases'],
   ])('%j is refused with the line', (text, line, message) => {
     let found: unknown;
@@ -68,7 +68,7 @@ describe('YAML', () => {
     ]);
     const bomb = Array.from({ length: 9 }, (_, i) => `a${i + 1}: &a${i + 1} [${`*a${i}, `.repeat(9)}]\n`).join('');
     expect(() => read(`a0: &a0 [${'x, '.repeat(9)}]\n${bomb}`)).toThrow(
-      `the aliases up to here stand for more than ${ALIASED_MAX} values at line 6`,
+      `aliases expand to more than ${ALIASED_MAX} values at line 6`,
     );
   });
 

@@ -264,7 +264,7 @@ describe('request validation', () => {
     await r.client.send(begin(1, PUT), data(1, half), begin(3, PUT), data(3, half));
     expect(r.client.headers(1)).toEqual([]);
     await r.client.send(begin(5, PUT), data(5, half));
-    expect(r.status(5)).toBe('8 too many requests are being received at once');
+    expect(r.status(5)).toBe('8 too many concurrent incoming requests');
     await r.client.send(rst(1), begin(7, PUT), data(7, half)); // the reset frees the bytes of stream 1
     expect(r.client.headers(7)).toEqual([]);
   });

@@ -26,7 +26,7 @@ const LISTED_MAX = 12;
 
 /** `subject` is a {@link KeyPath}, or a value of JSON. */
 export function evaluate(schema: Schema, rules: Rules, subject: unknown): Verdict {
-  if (typeof rules === 'boolean') return rules ? 'fits' : misfit('the schema allows nothing here');
+  if (typeof rules === 'boolean') return rules ? 'fits' : misfit('the schema does not allow a value here');
   if (typeof subject === 'string' && schema.secrets.isSecret(subject)) return 'unknown';
   const own = subject instanceof KeyPath ? ofFolder(schema, rules, subject) : ofValue(schema, rules, subject);
   if (isMisfit(own)) return own;
@@ -42,12 +42,13 @@ function* ofCombinations(schema: Schema, rules: Keywords, subject: unknown): Gen
   if (anyOf !== undefined) yield some(anyOf.map(apply));
   if (oneOf !== undefined) {
     const verdicts = oneOf.map(apply);
-    if (verdicts.filter((verdict) => verdict === 'fits').length > 1) yield misfit('more than one of "oneOf" fits');
+    if (verdicts.filter((verdict) => verdict === 'fits').length > 1)
+      yield misfit('matches more than one "oneOf" schema');
     yield verdicts.includes('unknown') ? 'unknown' : some(verdicts);
   }
   if (not !== undefined) {
     const verdict = apply(not);
-    if (!isMisfit(verdict)) yield verdict === 'fits' ? misfit('the rule "not" forbids this value') : verdict;
+    if (!isMisfit(verdict)) yield verdict === 'fits' ? misfit('must not match the "not" schema') : verdict;
   }
   if (rules.if !== undefined) {
     const verdict = apply(rules.if);
@@ -67,7 +68,7 @@ function ofFolder(schema: Schema, rules: Keywords, { names, value }: KeyPath): V
   const types = declaredTypes(rules);
   const isList = schema.syntax.isListIndex(name) && types?.includes('array') !== false;
   const isMap = types?.includes('object') !== false;
-  if (!isList && !isMap) return wrongType(types.map((type) => `${TYPE_WORDS[type]} in place of a folder`));
+  if (!isList && !isMap) return wrongType(types.map((type) => `${TYPE_WORDS[type]} instead of nested keys`));
   const rest = new KeyPath(names.slice(1), value);
   const inner = (member: Rules) =>
     rest.names.length > 0 ? evaluate(schema, member, rest) : ofStored(schema, member, value);
@@ -145,7 +146,7 @@ function* ofList(schema: Schema, rules: Keywords, list: readonly unknown[]): Gen
   const { minItems, maxItems, uniqueItems, contains, minContains = 1, maxContains } = rules;
   yield broken(countRule(list.length, minItems, maxItems, 'item'));
   for (const [at, item] of list.entries()) yield within(String(at), evaluate(schema, itemRules(rules, at), item));
-  if (uniqueItems === true && new Set(list.map(canonical)).size < list.length) yield misfit('expected no item twice');
+  if (uniqueItems === true && new Set(list.map(canonical)).size < list.length) yield misfit('expected unique items');
   if (contains === undefined) return;
   const verdicts = list.map((item) => evaluate(schema, contains, item));
   const certain = verdicts.filter((verdict) => verdict === 'fits').length;
@@ -181,7 +182,7 @@ function* ofObject(
 
 function ofRequired(names: readonly string[], object: object): Verdict {
   const missing = names.find((name) => !Object.hasOwn(object, name));
-  return missing === undefined ? 'fits' : misfit(`expected the name ${JSON.stringify(missing)}`);
+  return missing === undefined ? 'fits' : misfit(`missing required property ${JSON.stringify(missing)}`);
 }
 
 /** Checks one name of an object or folder. `inner` checks what it has under that name. */
@@ -193,7 +194,7 @@ function* ofName(
 ): Generator<Verdict, void> {
   const { properties = {}, patternProperties = {}, additionalProperties = true, propertyNames = true } = rules;
   const ofItself = evaluate(schema, propertyNames, name);
-  yield isMisfit(ofItself) ? misfit(`the name is not allowed: ${ofItself.rule}`) : ofItself;
+  yield isMisfit(ofItself) ? misfit(`invalid property name: ${ofItself.rule}`) : ofItself;
   const members = Object.entries(patternProperties)
     .filter(([source]) => schema.pattern(source).test(name))
     .map(([, member]) => member);
@@ -203,6 +204,6 @@ function* ofName(
   if (additionalProperties !== false) yield inner(additionalProperties);
   else {
     const [meant] = similarNames(name.slice(0, 100), Object.keys(properties));
-    yield misfit(`unknown name${meant === undefined ? '' : `; did you mean ${JSON.stringify(meant)}?`}`);
+    yield misfit(`unknown property${meant === undefined ? '' : `; did you mean ${JSON.stringify(meant)}?`}`);
   }
 }

@@ -81,14 +81,17 @@ const TEXT: Form = { text: 'a string', has: (value) => typeof value === 'string'
 const FLAG: Form = { text: 'true or false', has: (value) => typeof value === 'boolean' };
 const NUMBER: Form = { text: 'a number', has: Number.isFinite };
 const BOUND: Form = { text: 'a number', has: (value) => NUMBER.has(value) || FLAG.has(value) };
-const COUNT: Form = { text: 'an integer from 0', has: (value) => Number.isInteger(value) && (value as number) >= 0 };
+const COUNT: Form = {
+  text: 'a non-negative integer',
+  has: (value) => Number.isInteger(value) && (value as number) >= 0,
+};
 const SCHEMA: Form = { text: 'a schema', has: isRules, inner: (value) => [['', value]] };
 const SCHEMAS: Form = {
   text: 'a list of schemas',
   has: (value) => Array.isArray(value) && value.length > 0,
   inner: members,
 };
-const NAMED_SCHEMAS: Form = { text: 'an object with a schema for each name', has: isObject, inner: members };
+const NAMED_SCHEMAS: Form = { text: 'an object that maps property names to schemas', has: isObject, inner: members };
 
 const of = (type: Type, form: Form): Form => ({ ...form, of: type });
 
@@ -114,7 +117,7 @@ export const FORMS: { readonly [K in keyof Keywords]-?: Form } = {
   maximum: of('number', NUMBER),
   exclusiveMinimum: of('number', BOUND),
   exclusiveMaximum: of('number', BOUND),
-  multipleOf: of('number', { text: 'a number above 0', has: (value) => NUMBER.has(value) && (value as number) > 0 }),
+  multipleOf: of('number', { text: 'a positive number', has: (value) => NUMBER.has(value) && (value as number) > 0 }),
 
   minLength: of('string', COUNT),
   maxLength: of('string', COUNT),
@@ -139,11 +142,11 @@ export const FORMS: { readonly [K in keyof Keywords]-?: Form } = {
   patternProperties: of('object', NAMED_SCHEMAS),
   additionalProperties: of('object', SCHEMA),
   propertyNames: of('object', SCHEMA),
-  required: of('object', { text: 'a list of names', has: isNames }),
+  required: of('object', { text: 'a list of property names', has: isNames }),
   minProperties: of('object', COUNT),
   maxProperties: of('object', COUNT),
   dependentRequired: of('object', {
-    text: 'an object with a list of names for each name',
+    text: 'an object that maps property names to lists of property names',
     has: (value) => isObject(value) && Object.values(value).every(isNames),
   }),
   dependentSchemas: of('object', NAMED_SCHEMAS),

@@ -21,7 +21,7 @@ export const TYPE_WORDS: Readonly<Record<Type, string>> = {
   number: 'a number',
   array: 'a list',
   object: 'an object',
-  string: 'a text',
+  string: 'a string',
 };
 
 export function typeOf(value: unknown): Type {
@@ -83,17 +83,17 @@ export type Reading = { readonly value: unknown } | { readonly expected: string 
 
 export function readingOf(schema: Schema, type: Type, { name, bytes }: StoredValue): Reading {
   const text = utf8ToText(fromByteString(bytes));
-  if (text === undefined) return { expected: 'a text in UTF-8' };
+  if (text === undefined) return { expected: 'a UTF-8 string' };
   const words = TYPE_WORDS[type];
   try {
     const value = readAs(schema, type, text, name);
     if (value !== undefined) return { value };
     const isPadded = type !== 'array' && type !== 'object' && readAs(schema, type, text.trim(), name) !== undefined;
-    return { expected: isPadded ? `${words} without spaces or a line end` : words };
+    return { expected: isPadded ? `${words} without surrounding whitespace or a trailing newline` : words };
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     // The parser's message may quote the value.
     const format = formatOf(name) === 'yaml' ? 'YAML' : 'JSON';
-    return { expected: `${words} in ${format} (line ${error.line} is not valid)` };
+    return { expected: `${words} in ${format} (syntax error on line ${error.line})` };
   }
 }

@@ -10,7 +10,7 @@ export const readingMs = (bytes: number): number => Math.floor(bytes / 256);
 /** The time after which a check is given up, besides {@link readingMs}. */
 export const CHECK_MS_MAX = 1_000;
 
-export const TOO_SLOW = 'the check takes too long; look for a pattern with nested repeats, such as (a+)+';
+export const TOO_SLOW = 'validation timed out; look for a pattern with nested quantifiers, such as (a+)+';
 
 /** Such as `/web/port: expected an integer (schema of /web/)`. Without `prefix`, the key is that of a schema. */
 export function refusalText(key: ByteString, rule: string, prefix?: ByteString): string {

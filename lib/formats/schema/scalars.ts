@@ -43,7 +43,7 @@ export function countRule(count: number, min = 0, max = count, unit: string): st
 function formRule(schema: Schema, { pattern, format = '' }: Keywords, text: string): string | undefined {
   // The format first: its name says more than the pattern that generators write beside it.
   if (FORMATS.get(format)?.(text) === false) return `expected the format ${format}`;
-  if (pattern !== undefined && !schema.pattern(pattern).test(text)) return `expected a match of ${pattern}`;
+  if (pattern !== undefined && !schema.pattern(pattern).test(text)) return `expected a value matching ${pattern}`;
   return undefined;
 }
 

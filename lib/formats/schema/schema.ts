@@ -28,13 +28,13 @@ export class Schema {
     try {
       return new Schema(parseJson(text.replace(/^\ufeff/, '')), syntax);
     } catch (error) {
-      throw error instanceof FormatError ? new SchemaError(`not JSON: ${error.message}`) : error;
+      throw error instanceof FormatError ? new SchemaError(`invalid JSON: ${error.message}`) : error;
     }
   }
 
   /** Throws {@link SchemaError}. */
   constructor(data: unknown, syntax: KeySyntax) {
-    if (!isObject(data)) throw new SchemaError('a schema is an object, such as {"properties": {...}}');
+    if (!isObject(data)) throw new SchemaError('a schema must be an object, such as {"properties": {...}}');
     this.root = data;
     this.syntax = syntax;
     this.secrets = new Secrets(syntax);
@@ -73,16 +73,17 @@ export class Schema {
   #compile(source: string, place: string): void {
     // The standard asks for Unicode, which forbids common escapes such as `\_`.
     const pattern = compiled(source, 'u') ?? compiled(source, '');
-    if (pattern === undefined) throw new SchemaError(`${place}: ${source} is not a regular expression of JavaScript`);
+    if (pattern === undefined)
+      throw new SchemaError(`${place}: ${source} is not a valid JavaScript regular expression`);
     this.#patterns.set(source, pattern);
   }
 
   #link($ref: string, place: string): void {
     if (!/^#(?:\/|$)/.test($ref)) {
-      throw new SchemaError(`${place}/$ref must point into this schema, such as #/$defs/NAME`);
+      throw new SchemaError(`${place}/$ref must refer to a location in this schema, such as #/$defs/NAME`);
     }
     const target = pointedAt(this.root, $ref);
-    if (target === undefined) throw new SchemaError(`${place}/$ref: the schema has no ${$ref}`);
+    if (target === undefined) throw new SchemaError(`${place}/$ref: ${$ref} is not defined in the schema`);
     this.#read(target, $ref);
     this.#targets.set($ref, target as Rules);
   }
@@ -92,7 +93,9 @@ export class Schema {
     if (typeof rules !== 'object') return 0;
     let height = heights.get(rules);
     if (above + (height ?? 0) > CHAIN_MAX) {
-      throw new SchemaError(`${this.#places.get(rules)!} refers to itself, or through more than ${CHAIN_MAX} others`);
+      throw new SchemaError(
+        `${this.#places.get(rules)!} has a circular reference or a chain of more than ${CHAIN_MAX} references`,
+      );
     }
     if (height !== undefined) return height;
     const { $ref, allOf = [], anyOf = [], oneOf = [], dependentSchemas, dependencies } = rules;
@@ -107,11 +110,11 @@ export class Schema {
 }
 
 function refuseMistyped(keyword: string, place: string): void {
-  if (UNSUPPORTED.includes(keyword)) throw new SchemaError(`${place}: Roster cannot check this rule`);
+  if (UNSUPPORTED.includes(keyword)) throw new SchemaError(`${place}: this keyword is not supported`);
   if (ANNOTATIONS.includes(keyword) || keyword.startsWith('x-')) return;
   const [meant] = similarNames(keyword, Object.keys(FORMS));
   if (meant === undefined) return;
-  throw new SchemaError(`${place} is not a keyword: did you mean ${meant}? Begin your own with x-`);
+  throw new SchemaError(`${place} is not a known keyword: did you mean ${meant}? Custom keywords must start with x-`);
 }
 
 function compiled(source: string, flags: string): RegExp | undefined {

@@ -39,7 +39,7 @@ export class OwnRpcs {
 
   #method<K extends Method['kind']>({ path }: Rpc, kind: K): Extract<Method, { kind: K }> {
     const method = this.#methods.get(path);
-    assert(method?.kind === kind, `${path} is not served here`);
+    assert(method?.kind === kind, `${path} is not supported by this server`);
     return method as Extract<Method, { kind: K }>;
   }
 }

@@ -132,7 +132,7 @@ export class MessageReader {
       const size = Math.min(this.#announced, Math.max(BUFFER_BYTES_MIN, 2 * needed));
       const more = size - (this.#body?.length ?? 0);
       if (!this.#memory.take(more)) {
-        throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too many requests are being received at once');
+        throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too many concurrent incoming requests');
       }
       const larger = Buffer.allocUnsafeSlow(size);
       this.#body?.copy(larger, 0, 0, this.#bodyBytes);

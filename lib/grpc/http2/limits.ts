@@ -124,8 +124,8 @@ export function resolveLimits(overrides: Partial<Http2Limits>): Http2Limits {
   assert(limits.streamWindowBytes > 0 && limits.streamWindowBytes <= WINDOW_BYTES_MAX, 'streamWindowBytes: 31 bits');
   assert(
     limits.connectionWindowBytes >= INITIAL_WINDOW_BYTES && limits.connectionWindowBytes <= WINDOW_BYTES_MAX,
-    'connectionWindowBytes: 65,535 up to 31 bits',
+    'connectionWindowBytes: must be between 65,535 and 2^31-1',
   );
-  assert(limits.headerBlockBytesMax >= FRAME_BYTES_MAX, 'headerBlockBytesMax: at least one frame');
+  assert(limits.headerBlockBytesMax >= FRAME_BYTES_MAX, 'headerBlockBytesMax: must be at least one frame');
   return limits;
 }

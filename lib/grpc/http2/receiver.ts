@@ -197,7 +197,7 @@ export class Receiver implements FrameSink, StreamOwner {
 
   #onHeaders(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
     if ((streamId & 1) === 0)
-      throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'HEADERS on a stream id that is not a client’s');
+      throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'HEADERS on a stream id that is not client-initiated');
     if ((flags & Flag.PADDED) !== 0) [start, end] = unpad(bytes, start, end);
     let selfDependent = false;
     if ((flags & Flag.PRIORITY) !== 0) {

@@ -131,12 +131,10 @@ export function engineAddress(text: string, tls?: Pem): EngineAddress {
   if (text.startsWith('/')) return { socketPath: text };
   if (text.startsWith('unix://')) return { socketPath: text.slice('unix://'.length) };
   if (text.startsWith('ssh://')) {
-    throw new EngineError(
-      `${text}: ssh is not supported; forward the engine's socket with ssh -L, and use unix:///path`,
-    );
+    throw new EngineError(`${text}: ssh is not supported; forward the Docker socket with ssh -L and use unix:///path`);
   }
   const match = /^(?:tcp|http):\/\/(\[[^\]]+\]|[^:/]*)(?::(\d+))?(\/.*)?$/.exec(text);
-  if (match === null) throw new EngineError(`not a Docker address: "${text}" (use unix:///path or tcp://host:port)`);
+  if (match === null) throw new EngineError(`invalid Docker address "${text}" (use unix:///path or tcp://host:port)`);
   const host = match[1]!.replace(/^\[(.*)\]$/, '$1') || 'localhost';
   const port = Number(match[2] ?? (tls === undefined ? 2375 : 2376));
   const basePath = match[3]?.replace(/\/+$/, '');
@@ -230,7 +228,7 @@ export class DockerEngine {
         !container.State ||
         !container.Config
       ) {
-        throw new EngineError(`unexpected response: the description of container ${id} is incomplete`);
+        throw new EngineError(`unexpected response: incomplete details for container ${id}`);
       }
       if (this.#isPodman && container.Image) {
         // Podman 4 does not list the exposed ports of a container in a pod or on the host's network.
@@ -258,7 +256,7 @@ export class DockerEngine {
     }
     const ended = readLines(response, (line) => {
       const event = tryParseJson(line);
-      if (event === undefined) call.destroy(new EngineError('the engine sent an event that is not JSON'));
+      if (event === undefined) call.destroy(new EngineError('received an event that is not valid JSON'));
       else onEvent(event as EngineEvent);
     });
     return { ended: ended.finally(() => call.destroy()), close: () => call.destroy() };
@@ -294,7 +292,7 @@ export class DockerEngine {
     const path = `${this.#root}/containers/${encodeURIComponent(id)}/exec`;
     const made = parseJson((await this.#call(path, signal, false, create)).body) as { Id?: unknown };
     if (typeof made.Id === 'string') return made.Id;
-    throw new EngineError(`unexpected response: the command in container ${id} has no id`);
+    throw new EngineError(`unexpected response: no exec ID for the command in container ${id}`);
   }
 
   /** Runs a prepared command. Resolves when it has closed its output, which `onOutput` receives in the engine's frames. */
@@ -386,9 +384,9 @@ function callFault(path: string, error: NodeJS.ErrnoException, address: EngineAd
   if (error.code !== 'EACCES' || !('socketPath' in address)) return `${path}: ${error.message}`;
   const { socketPath } = address;
   const remedy = socketPath.includes('podman')
-    ? 'run the agent as the user of Podman: root for the socket of the system'
-    : 'add the user of the agent to the group of the socket, which is usually "docker"';
-  return `no permission to use ${socketPath}; ${remedy}`;
+    ? 'run the agent as the same user as Podman (root for the system socket)'
+    : 'run the agent as a member of the group that owns the socket (usually "docker")';
+  return `permission denied for ${socketPath}; ${remedy}`;
 }
 
 function statusError(what: string, { statusCode = 0 }: IncomingMessage, body: string): EngineError {
@@ -405,7 +403,7 @@ function tryParseJson(text: string): unknown {
 
 function parseJson(text: string): unknown {
   const value = tryParseJson(text);
-  if (value === undefined) throw new EngineError(`unexpected response: not JSON: ${text.slice(0, 80)}`);
+  if (value === undefined) throw new EngineError(`unexpected response: invalid JSON: ${text.slice(0, 80)}`);
   return value;
 }
 
@@ -434,13 +432,13 @@ function readLines(response: IncomingMessage, onLine: (line: string) => void): P
     response.on('data', (chunk: string) => {
       const lines = (rest + chunk).split('\n');
       if (lines.some((line) => line.length > EVENT_CHARS_MAX)) {
-        response.destroy(new Error(`the engine sent an event of more than ${EVENT_CHARS_MAX} characters`));
+        response.destroy(new Error(`received an event longer than ${EVENT_CHARS_MAX} characters`));
         return;
       }
       rest = lines.pop()!;
       for (const line of lines) if (line.trim() !== '') onLine(line);
     });
     response.on('error', (error) => resolve(error.message));
-    response.on('close', () => resolve('the engine closed the event stream'));
+    response.on('close', () => resolve('the container engine closed the event stream'));
   });
 }

@@ -67,12 +67,12 @@ function readContext(folder: string, name: string): LocatedEngine {
   try {
     const meta = JSON.parse(readFileSync(join(folder, 'contexts/meta', id, 'meta.json'), 'utf8'));
     const docker: unknown = meta?.Endpoints?.docker?.Host;
-    if (typeof docker !== 'string') throw new Error('it has no address');
+    if (typeof docker !== 'string') throw new Error('the context has no Docker endpoint');
     const tls = 'host' in engineAddress(docker) ? contextTls(folder, id) : undefined;
     return tls === undefined ? { docker } : { docker, tls };
   } catch (error) {
     const reason = (error as Error).message;
-    throw new EngineError(`cannot use Docker's context "${name}": ${reason}; set the address with --docker`);
+    throw new EngineError(`cannot use Docker context "${name}": ${reason}; set the address with --docker`);
   }
 }
 
@@ -91,7 +91,7 @@ function readTls(folder: string): Pem {
     return readTlsFiles({ ca, cert, key });
   } catch (error) {
     throw new EngineError(
-      `cannot read a certificate for the Docker engine: ${((error as Error).cause as Error).message}; set DOCKER_CERT_PATH to the directory with ca.pem, cert.pem and key.pem, or unset DOCKER_TLS_VERIFY`,
+      `cannot read a certificate for the Docker engine: ${((error as Error).cause as Error).message}; set DOCKER_CERT_PATH to the directory that contains ca.pem, cert.pem and key.pem, or unset DOCKER_TLS_VERIFY`,
     );
   }
 }
