@@ -44,29 +44,29 @@ const CHANGES_AT_ONCE = 500;
 
 export function addApplyCommand(program: Command, context: Context): void {
   const command = takesBytes(program.command('apply [args...]'), { options: ['prefix'] })
-    .usage('<folder> --prefix <prefix> [options]')
-    .description('Makes the keys of a prefix equal to the files of a folder')
-    .requiredOption('--prefix <prefix>', 'prefix of the keys; ends with a slash, which is added if missing')
-    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
-    .option('--prune', 'delete keys that apply has written and that are no longer in the folder')
-    .option('--force', 'overwrite and delete also what others have changed')
-    .option('--canary <which>', 'with -m: first for some programs: 2, 10%, zone=a or instance=web-2');
+    .usage('<directory> --prefix <prefix> [options]')
+    .description('Syncs a directory of files to the keys under a prefix')
+    .requiredOption('--prefix <prefix>', 'key prefix; a trailing slash is added if missing')
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--prune', 'delete previously applied keys that are no longer in the directory')
+    .option('--force', 'overwrite or delete keys even if another client changed them')
+    .option('--canary <selector>', 'with -m, publish to a subset of instances: 2, 10%, zone=a or instance=web-2');
   addAutoPromoteFlags(command).option(
     '--name <name>',
-    'distinguishes several folders that are applied to the same prefix',
+    'name that distinguishes directories applied to the same prefix',
     'default',
   );
   folderFlags(command)
-    .option('--all', 'show all changes, not only the first 50')
-    .option('--keys-only', 'show no values, which may be secrets')
-    .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
+    .option('--all', 'show all changes instead of the first 50')
+    .option('--keys-only', 'hide values, which may contain secrets')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .addHelpText(
       'after',
       `
-Each file is a key: DIR/web/port is PREFIX/web/port. Hidden files and backups of
-editors are left out. Nothing is changed if another client has changed one of
-the keys since the last apply; --force overwrites such changes. With a reason
-(-m), the result is a release: rosterctl config publish --help
+Each file becomes a key: DIR/web/port is stored as PREFIX/web/port. Hidden files
+and editor backups are ignored. If another client has changed one of the keys
+since the last apply, nothing is written unless you use --force. With -m, the
+result is published as a release (see rosterctl config publish --help).
 
 Examples:
   $ rosterctl apply config/prod --prefix /config/prod/ --plan
@@ -78,9 +78,9 @@ Examples:
 
 async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {
   if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
-  if (args.length !== 1) throw new CommandError('apply needs one folder', Exit.BAD_ARGUMENTS);
+  if (args.length !== 1) throw new CommandError('apply requires exactly one directory', Exit.BAD_ARGUMENTS);
   if (flags.name === '' || flags.name.includes('/')) {
-    throw new CommandError('--name is a word without slashes', Exit.BAD_ARGUMENTS);
+    throw new CommandError('--name must not be empty or contain slashes', Exit.BAD_ARGUMENTS);
   }
   checkCanaryFlags(context, flags);
   const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
@@ -88,13 +88,13 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   const reserved = wanted.find(({ key }) => key.startsWith(APPLY_PREFIX));
   if (reserved !== undefined) {
     throw new CommandError(
-      `${shownKey(reserved.key)}: keys below ${APPLY_PREFIX} are Roster's own`,
+      `${shownKey(reserved.key)}: keys under ${APPLY_PREFIX} are reserved for Roster`,
       Exit.INVALID_INPUT,
     );
   }
   if (wanted.length === 0 && flags.prune === true && flags.force !== true && flags.plan !== true) {
-    const failure = new CommandError(`${args[0]!} has no files: nothing was deleted`);
-    failure.hint = 'if that is no mistake, --force deletes all keys that apply has written';
+    const failure = new CommandError(`${args[0]!} contains no files: nothing was deleted`);
+    failure.hint = 'if this is intended, use --force to delete all previously applied keys';
     throw failure;
   }
   const ownership = new Ownership(flags.name, prefix);
@@ -121,8 +121,8 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     return;
   }
   if (conflicts.length > 0) {
-    const failure = new CommandError(`nothing was changed, because of ${plural(conflicts.length, 'conflict')}`);
-    failure.hint = 'copy the changes of others into the folder, or overwrite them with --force';
+    const failure = new CommandError(`found ${plural(conflicts.length, 'conflict')}: nothing was changed`);
+    failure.hint = 'copy the conflicting changes into the directory, or overwrite them with --force';
     throw failure;
   }
   if (context.globals.message !== '') await release(context, prefix, changes, flags);
@@ -136,7 +136,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
 
 function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
   if (flags.canary !== undefined && globals.message === '') {
-    throw new CommandError('--canary tries a release, which needs a reason: -m TEXT', Exit.BAD_ARGUMENTS);
+    throw new CommandError('--canary requires a release message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
   }
   readPromoteAfter(flags);
 }
@@ -164,7 +164,8 @@ async function release(
     const options = { plan: EMPTY_PLAN, canary, lease };
     const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
     if (outcome === undefined) throw overtaken(prefix);
-    if (canary === undefined) context.print(`Release ${outcome.release} of ${shownKey(prefix)}: for everyone.`);
+    if (canary === undefined)
+      context.print(`Published release ${outcome.release} of ${shownKey(prefix)} to all instances.`);
     else showOutcome(context, prefix, outcome, flags);
     return outcome.release;
   };
@@ -173,8 +174,8 @@ async function release(
 }
 
 function overtaken(prefix: ByteString): CommandError {
-  const failure = new CommandError(`${shownKey(prefix)} has changed since the plan was made: nothing was changed`);
-  failure.hint = 'run the command again to see what is different now';
+  const failure = new CommandError(`${shownKey(prefix)} changed after the plan was computed: nothing was changed`);
+  failure.hint = 'run the command again to see an updated plan';
   return failure;
 }
 
@@ -200,10 +201,11 @@ async function decisionOf(
 
 function notesOf({ changes, left, foreign }: Decision, whole: boolean): string[] {
   const notes: string[] = [];
-  if (left > 0) notes.push(`No longer in the folder: ${plural(left, 'key')}; --prune deletes what apply has written.`);
-  if (foreign > 0) notes.push(`Kept, because apply has not written them: ${plural(foreign, 'key')}`);
+  if (left > 0)
+    notes.push(`No longer in the directory: ${plural(left, 'key')}. Use --prune to delete previously applied keys.`);
+  if (foreign > 0) notes.push(`Keeping ${plural(foreign, 'key')} that apply did not write.`);
   if (!whole && changes.length > 0) {
-    notes.push('The changes do not fit into one transaction: meanwhile, readers can see a part of them.');
+    notes.push('The changes do not fit in one transaction, so clients may briefly see a partial update.');
   }
   return notes;
 }

@@ -21,6 +21,6 @@ export function showConflicts(context: Context, conflicts: readonly Conflict[], 
     context.print(`    ${why}`);
   }
   if (shown.length < conflicts.length) {
-    context.print(`... and ${conflicts.length - shown.length} more; --all shows them`);
+    context.print(`... and ${conflicts.length - shown.length} more (use --all to show everything)`);
   }
 }

@@ -67,7 +67,8 @@ export function decide({ wanted, present, owned, ownership, prune, force }: Situ
 
 /** Why a key must not be changed without being asked; undefined if it is as `apply` left it. */
 function conflictOf(now: KeyValue | undefined, record: Owned | undefined): string | undefined {
-  if (record === undefined) return now === undefined ? undefined : 'has another value, which apply did not write';
-  if (now === undefined) return 'was deleted since the last apply';
-  return hashOf(now.value) === record.hash ? undefined : 'was changed since the last apply';
+  if (record === undefined)
+    return now === undefined ? undefined : 'already exists with a value that apply did not write';
+  if (now === undefined) return 'deleted since the last apply';
+  return hashOf(now.value) === record.hash ? undefined : 'modified since the last apply';
 }

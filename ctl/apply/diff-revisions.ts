@@ -18,9 +18,12 @@ export async function diffRevisions(
   args: readonly string[],
   flags: { from: number; to: number },
 ): Promise<void> {
-  if (args.length > 1) throw new CommandError('diff takes one prefix', Exit.BAD_ARGUMENTS);
+  if (args.length > 1) throw new CommandError('diff --from accepts at most one prefix', Exit.BAD_ARGUMENTS);
   if (flags.from < 1 || (flags.to > 0 && flags.to < flags.from)) {
-    throw new CommandError('--from is a revision, and --to a later one, or 0 for now', Exit.BAD_ARGUMENTS);
+    throw new CommandError(
+      '--from must be at least 1, and --to must not be earlier than --from (0 means the current revision)',
+      Exit.BAD_ARGUMENTS,
+    );
   }
   const pages = (at: number) => readPages(context.client, textPrefix(args[0] ?? ''), { ...context.call, revision: at });
   const before = new Map<ByteString, KeyValue>();

@@ -37,20 +37,24 @@ const DIFFERENT = 1;
 export function addDiffCommand(program: Command, context: Context): void {
   const command = takesBytes(program.command('diff [args...]'))
     .usage('[options] <prefix> [prefix]')
-    .description('Compares two prefixes, a prefix with its past, or a folder with a prefix')
-    .option('--rev1 <n>', 'revision of the first prefix; 0 for the current one', integer('rev1'), 0)
-    .option('--rev2 <n>', 'revision of the second prefix; 0 for the current one', integer('rev2'), 0)
-    .option('--dir <folder>', 'the second side is a folder, read as by apply')
-    .option('--at <time>', 'take the first prefix as it was at a time: "yesterday 18:00", "2h ago"');
+    .description('Compares a prefix with another prefix, an earlier revision or a directory')
+    .option('--rev1 <n>', 'revision of the first prefix; 0 for the latest', integer('rev1'), 0)
+    .option('--rev2 <n>', 'revision of the second prefix; 0 for the latest', integer('rev2'), 0)
+    .option('--dir <directory>', 'compare with a directory, read the same way as by apply')
+    .option('--at <time>', 'read the first prefix as of this time, such as "yesterday 18:00" or "2h ago"');
   folderFlags(command)
-    .option('--own', "with one prefix, also compare Roster's own records")
-    .option('--keys-only', 'show no values, which may be secrets')
-    .option('--from <rev>', 'older form: compares two revisions, with exit code 0', integer('from'))
-    .option('--to <rev>', 'the newer revision of --from; 0 for the current one', integer('to'), 0)
+    .option('--own', "include Roster's internal keys when comparing a single prefix")
+    .option('--keys-only', 'hide values, which may contain secrets')
+    .option(
+      '--from <rev>',
+      'legacy form: compare this revision with --to; exits with code 0 even if they differ',
+      integer('from'),
+    )
+    .option('--to <rev>', 'end revision for --from; 0 for the latest', integer('to'), 0)
     .addHelpText(
       'after',
       `
-Exit codes: 0 if both sides are equal, 1 if they differ, 2 after an error.
+Exit codes: 0 if there are no differences, 1 if there are, 2 on error.
 ${AT_HELP}
 
 Examples:
@@ -91,7 +95,7 @@ async function sidesOf(
   const { rev2, dir, at } = flags;
   const places = args.length + (dir === undefined ? 0 : 1);
   if (args.length === 0 || places > 2 || (places === 1 && at === undefined && flags.rev1 + rev2 === 0)) {
-    throw new CommandError('diff needs two prefixes, or one prefix and --at, --rev1 or --dir', Exit.BAD_ARGUMENTS);
+    throw new CommandError('diff requires two prefixes, or one prefix and --at, --rev1 or --dir', Exit.BAD_ARGUMENTS);
   }
   const rev1 = await revisionFor(context, at, flags.rev1);
   const { header } = await context.client.range({ ...textPrefix(args[0]!), count_only: true }, context.call);
@@ -164,8 +168,8 @@ async function printChanges(
     }
   }
   if (context.exitCode === DIFFERENT) {
-    context.print(`\n${counts['+']} added, ${counts['~']} changed, ${counts['-']} removed, ${equal} equal`);
-  } else if (equal === 0) context.warn('there are no keys on either side');
+    context.print(`\n${counts['+']} added, ${counts['~']} changed, ${counts['-']} removed, ${equal} unchanged`);
+  } else if (equal === 0) context.warn('no keys found on either side');
 }
 
 async function printJson(context: Context, steps: AsyncIterable<Step>, keysOnly: boolean): Promise<void> {

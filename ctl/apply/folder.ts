@@ -33,10 +33,10 @@ export interface FolderFlags {
 
 export function folderFlags(command: Command): Command {
   return command
-    .option('--flatten', 'make a key of each option in YAML, JSON and TOML files')
-    .option('--trim', 'remove the line end of files that have only one line')
-    .option('--exclude <glob>', 'leave out files and folders with such a name; can be repeated', collect)
-    .option('--outside-links', 'follow symbolic links that lead out of the folder');
+    .option('--flatten', 'create one key per option in YAML, JSON and TOML files')
+    .option('--trim', 'strip the trailing newline from single-line files')
+    .option('--exclude <glob>', 'skip files and directories whose names match (repeatable)', collect)
+    .option('--outside-links', 'follow symbolic links that point outside the directory');
 }
 
 function collect(pattern: string, others: Glob[] = []): Glob[] {
@@ -90,7 +90,10 @@ class FolderReader {
       const found = statSync(fileOf(this.#start));
       if (found.isDirectory()) this.#readFolder(this.#start, '', []);
       else if (this.#isDocument(this.#start)) this.#readFile(this.#start, undefined, found.size);
-      else throw invalid(`${shown(this.#start)} is not a folder; a single YAML, JSON or TOML file needs --flatten`);
+      else
+        throw invalid(
+          `${shown(this.#start)} is not a directory; use --flatten to read a single YAML, JSON or TOML file`,
+        );
     } catch (error) {
       // The message of a failed system call names the file.
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
@@ -102,7 +105,7 @@ class FolderReader {
   /** `above`: the real paths of the folders above, because a link can lead back to one of them. */
   #readFolder(path: ByteString, key: ByteString, above: readonly ByteString[]): void {
     const real = realOf(path);
-    if (above.includes(real)) throw invalid(`${shown(path)} is a link to a folder above it`);
+    if (above.includes(real)) throw invalid(`${shown(path)} is a symbolic link to one of its parent directories`);
     const names = readdirSync(fileOf(path), { encoding: 'buffer' });
     for (const name of names.map((bytes) => toByteString(bytes)).sort()) {
       if (isIgnored(name) || this.#flags.exclude?.some((glob) => glob.match(shown(name)))) continue;
@@ -114,7 +117,7 @@ class FolderReader {
       }
       if (found.isDirectory()) this.#readFolder(child, `${key}${name}/`, [...above, real]);
       else if (found.isFile()) this.#readFile(child, key + name, found.size);
-      else throw invalid(`${shown(child)} is neither a file nor a folder`);
+      else throw invalid(`${shown(child)} is not a regular file or directory`);
     }
   }
 
@@ -122,7 +125,9 @@ class FolderReader {
   #checkLink(path: ByteString): void {
     const target = realOf(path);
     if (this.#flags.outsideLinks === true || `${target}/`.startsWith(`${this.#root}/`)) return;
-    throw invalid(`${shown(path)} links to ${shown(target)}, outside of the folder; --outside-links allows that`);
+    throw invalid(
+      `${shown(path)} links to ${shown(target)}, which is outside the directory; use --outside-links to allow this`,
+    );
   }
 
   /** `key` is undefined for a single file, whose name is not part of the keys. */
@@ -148,7 +153,7 @@ class FolderReader {
   #add(found: Found): void {
     const other = this.#found.get(found.key);
     if (other !== undefined) {
-      throw invalid(`${shown(other.path)} and ${shown(found.path)} both have the key ${shown(found.key)}`);
+      throw invalid(`${shown(other.path)} and ${shown(found.path)} both map to the key ${shown(found.key)}`);
     }
     this.#found.set(found.key, found);
     if (this.#found.size > KEYS_MAX) throw invalid(`${shown(this.#start)} has more than ${KEYS_MAX} keys`);

@@ -204,7 +204,7 @@ export class ChangeArchiver {
 
   #reportLost(compacted: number): void {
     this.#context.warn(
-      `changes of the revisions ${this.#revision + 1} to ${compacted} were compacted before they could be archived; saving a snapshot`,
+      `revisions ${this.#revision + 1} to ${compacted} were compacted before they could be archived; saving a snapshot`,
     );
     this.#revision = compacted;
     this.#lastEvent = undefined;

@@ -39,12 +39,20 @@ const PART = /^\.snapshot-\d+\.part$/;
 export function addBackupCommand(program: Command, context: Context): void {
   program
     .command('backup [args...]')
-    .usage('<folder> [options]')
-    .description('Saves verified snapshots in a folder, and deletes old ones')
-    .option('--every <duration>', 'go on, with a snapshot at this interval, such as 6h or 1d', duration('every'))
+    .usage('<directory> [options]')
+    .description('Saves verified snapshots to a directory and prunes old ones')
+    .option(
+      '--every <duration>',
+      'keep running and save a snapshot at this interval, such as 6h or 1d',
+      duration('every'),
+    )
     .option('--keep <n>', 'number of snapshots to keep (default: all)', integer('keep'))
-    .option('--keep-for <duration>', 'delete older snapshots, such as 30d (default: never)', duration('keep-for'))
-    .option('--archive', 'also save all changes, for a restore to any time (needs --every)')
+    .option(
+      '--keep-for <duration>',
+      'delete snapshots older than this, such as 30d (default: never)',
+      duration('keep-for'),
+    )
+    .option('--archive', 'also archive every change, for point-in-time recovery (requires --every)')
     .option(...LISTEN_FLAG)
     .addHelpText(
       'after',
@@ -57,7 +65,7 @@ Examples:
   $ rosterctl snapshot restore /backups --until 2026-01-31T12:00:00Z \\
       --data-dir /var/lib/roster
 
-A data directory of a stopped member is copied with:
+To copy the data directory of a stopped member:
   $ rosterctl backup --data-dir DIR --backup-dir DIR`,
     )
     .action((args: string[], flags: BackupFlags) => backup(context, args, flags));
@@ -68,20 +76,21 @@ function duration(flag: string): (text: string) => number {
     const ms = parseDuration(text);
     if (ms !== undefined && ms >= EVERY_MS_MIN) return ms;
     throw new CommandError(
-      `invalid argument "${text}" for "--${flag}" flag: write a time of at least 1s, such as 6h or 30d`,
+      `invalid argument "${text}" for "--${flag}" flag: expected a duration of at least 1s, such as 6h or 30d`,
     );
   };
 }
 
 async function backup(context: Context, args: readonly string[], flags: BackupFlags): Promise<void> {
-  if (args.length !== 1) throw new CommandError('backup needs one folder', Exit.BAD_ARGUMENTS);
+  if (args.length !== 1) throw new CommandError('backup requires exactly one directory', Exit.BAD_ARGUMENTS);
   if (flags.archive === true && flags.every === undefined) {
-    throw new CommandError('--archive saves changes as they happen: give --every, too', Exit.BAD_ARGUMENTS);
+    throw new CommandError('--archive requires --every', Exit.BAD_ARGUMENTS);
   }
   if (flags.listen !== undefined && flags.archive !== true) {
-    throw new CommandError('--listen reports on the archive, and requires --archive', Exit.BAD_ARGUMENTS);
+    throw new CommandError('--listen requires --archive', Exit.BAD_ARGUMENTS);
   }
-  if (flags.keep !== undefined && flags.keep < 1) throw new CommandError('--keep is at least 1', Exit.BAD_ARGUMENTS);
+  if (flags.keep !== undefined && flags.keep < 1)
+    throw new CommandError('--keep must be at least 1', Exit.BAD_ARGUMENTS);
   const folder = args[0]!;
   const lock = await openFolder(folder);
   try {
@@ -97,7 +106,7 @@ async function openFolder(folder: string): Promise<FolderLock> {
   try {
     await mkdir(folder, { recursive: true, mode: 0o700 });
     // Backups may well be on a file system without sockets: there, the lock works within one machine.
-    lock = await lockFolder(folder, { what: 'backup folder', warn: () => {} });
+    lock = await lockFolder(folder, { what: 'backup directory', warn: () => {} });
     await removeOldParts(folder);
     return lock;
   } catch (error) {
@@ -156,7 +165,7 @@ async function repeat(
       if (signal.aborted) return;
       if (!(error instanceof RosterError || error instanceof CommandError)) throw error;
       const retryMs = Math.min(RETRY_MS, flags.every);
-      context.warn(`no snapshot was saved: ${error.message}; trying again in ${retryMs / 1000} seconds`);
+      context.warn(`cannot save a snapshot: ${error.message}; retrying in ${retryMs / 1000} seconds`);
       await sleep(retryMs, signal);
     }
   }
@@ -169,7 +178,7 @@ async function takeSnapshot(context: Context, folder: string): Promise<number> {
   await receiveSnapshot(context, part, async () => {
     // Names have whole seconds. All changes in the snapshot must be older than its name.
     const timeMs = Math.ceil(Date.now() / 1000) * 1000;
-    const bar = new ProgressBar(context.io.stderr, 'checking');
+    const bar = new ProgressBar(context.io.stderr, 'verifying');
     const status = await snapshotStatus(part, (done, total) => bar.show(done, total)).finally(() => bar.end());
     ({ revision } = status);
     const path = backupPath(folder, 'snapshot', timeMs, revision);

@@ -50,12 +50,14 @@ function majority(all: readonly Voter[]): Note[] {
   const needed = Math.floor(all.length / 2) + 1;
   if (all.length - absent.length - 1 >= needed) return [];
   if (absent.length > 0) {
-    const text = `${absent.join(', ')} cannot serve, so no majority is left while another member restarts`;
-    return [{ severity: 'wrong', text, remedy: 'Wait until all members work and have caught up.' }];
+    const text = `restarting another member would lose quorum (unavailable: ${absent.join(', ')})`;
+    return [{ severity: 'wrong', text, remedy: 'Wait until all members are healthy and caught up.' }];
   }
   if (all.length === 0 || all.length > 2) return [];
-  const text = `a cluster of ${all.length} accepts no writes while a member restarts`;
-  return [{ severity: 'warning', text, remedy: 'Clients wait meanwhile. With three members, they notice nothing.' }];
+  const text = `a ${all.length}-member cluster cannot accept writes while a member restarts`;
+  return [
+    { severity: 'warning', text, remedy: 'Clients must wait during the restart. Use three members to avoid downtime.' },
+  ];
 }
 
 function contacts(all: readonly Voter[]): Note[] {
@@ -65,8 +67,8 @@ function contacts(all: readonly Voter[]): Note[] {
     if (connected === undefined || connected.size === 0) return [];
     const missing = all.filter((one) => one.name !== name && one.working !== undefined && !connected.has(one.id));
     if (missing.length === 0) return [];
-    const text = `${name} has no connection to ${missing.map((one) => one.name).join(', ')}`;
-    return [{ severity: 'wrong', text, remedy: 'Check the peer URLs, and the network between these machines.' }];
+    const text = `${name} is not connected to ${missing.map((one) => one.name).join(', ')}`;
+    return [{ severity: 'wrong', text, remedy: 'Check the peer URLs and the network between these hosts.' }];
   });
 }
 
@@ -75,8 +77,8 @@ function disks(examined: readonly Examined[]): Note[] {
   return examined.flatMap(({ endpoint, reserves }) => {
     const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
     if (diskFreeBytes === undefined || diskFreeBytes > databaseBytes) return [];
-    const text = `${endpoint} has ${humanBytes(diskFreeBytes)} free on its disk, less than its database of ${humanBytes(databaseBytes)}`;
-    const remedy = 'Free some space: after a long absence, a member receives the whole state beside its own.';
+    const text = `${endpoint} has ${humanBytes(diskFreeBytes)} of free disk space, less than its ${humanBytes(databaseBytes)} database`;
+    const remedy = 'Free up disk space. A member that falls far behind needs room for a second copy of the database.';
     return [{ severity: 'wrong', text, remedy }];
   });
 }
@@ -84,10 +86,11 @@ function disks(examined: readonly Examined[]): Note[] {
 function snapshot(examined: readonly Examined[], nowMs: number): Note[] {
   const times = examined.flatMap(({ reserves }) => reserves?.snapshotAtMs ?? []);
   const newest = Math.max(0, ...times);
-  const remedy = 'Save one: rosterctl snapshot save FILE.';
-  if (times.length === 0) return [{ severity: 'warning', text: 'it is unknown when a snapshot was saved', remedy }];
+  const remedy = 'Run rosterctl snapshot save FILE.';
+  if (times.length === 0)
+    return [{ severity: 'warning', text: 'cannot determine when the last snapshot was saved', remedy }];
   if (newest === 0) {
-    return [{ severity: 'warning', text: 'no snapshot was saved since the members started', remedy }];
+    return [{ severity: 'warning', text: 'no snapshot has been saved since the members started', remedy }];
   }
   const hours = Math.floor((nowMs - newest) / HOUR_MS);
   const text = `the last snapshot was saved ${hours < 1 ? 'within the last hour' : `${hours} h ago`}`;
@@ -100,18 +103,19 @@ function releases(examined: readonly Examined[]): Note[] {
   const known = examined.flatMap(({ release }) => release?.replace('Roster ', '') ?? []);
   const running = [...new Set(known)].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
   if (running.length === 0) {
-    const remedy = 'One minor version back, with rosterctl downgrade since etcd 3.6; else restore a snapshot.';
-    return [{ severity: 'note', text: 'the members are those of etcd, which has its own way back', remedy }];
+    const remedy =
+      'On etcd 3.6 or later, rosterctl downgrade reverts one minor version. Otherwise, restore a snapshot.';
+    return [{ severity: 'note', text: 'the cluster is running etcd, which has its own downgrade procedure', remedy }];
   }
   const agreed = examined.map(({ status }) => status?.roster?.clusterRelease).find((release) => release !== undefined);
-  const used = agreed === undefined ? '' : `, and use the features of ${agreed || '0.1.0'}`;
+  const used = agreed === undefined ? '' : ` with the ${agreed || '0.1.0'} feature set`;
   const [oldest] = running;
   return [
-    { severity: 'note', text: `the members run Roster ${running.join(' and ')}${used}`, remedy: '' },
+    { severity: 'note', text: `the cluster is running Roster ${running.join(' and ')}${used}`, remedy: '' },
     {
       severity: 'note',
-      text: `the way back leads to ${oldest}, one member after the other, with the same data`,
-      remedy: `When all members have the new release, it begins with rosterctl downgrade enable ${oldest}.`,
+      text: `you can downgrade to ${oldest} one member at a time and keep your data`,
+      remedy: `If every member has already been upgraded, first run rosterctl downgrade enable ${oldest}.`,
     },
   ];
 }

@@ -17,17 +17,17 @@ import { isRoster, readProblems, readReserves } from './problems.ts';
 /** Reads per member; the fastest shows its distance. */
 const PROBES = 3;
 
-const READY = 'Ready for an upgrade: replace one member, run rosterctl doctor, and go on with the next.';
-const NOT_READY = 'Not ready for an upgrade: replace no member before everything WRONG is corrected.';
+const READY = 'Ready to upgrade. Upgrade one member at a time, and run rosterctl doctor after each one.';
+const NOT_READY = 'Not ready to upgrade. Fix the errors above before you upgrade any member.';
 
 export function addDoctorCommand(program: Command, context: Context): void {
   program
     .command('doctor')
-    .description('Finds problems of a cluster and suggests remedies')
-    .option('--before-upgrade', 'also tell whether the members can be replaced now, one by one')
+    .description('Diagnoses cluster problems and suggests fixes')
+    .option('--before-upgrade', 'also check that the cluster is ready for a rolling upgrade')
     .addHelpText(
       'after',
-      '\nExit code 0: nothing to worry about, 1: something is wrong.\n\nExample:\n  $ rosterctl --endpoints a:2379 doctor',
+      '\nExits with code 1 if there are errors, and 0 otherwise.\n\nExample:\n  $ rosterctl --endpoints a:2379 doctor',
     )
     .action((flags: { beforeUpgrade?: boolean }) => doctor(context, flags.beforeUpgrade === true));
 }
@@ -52,8 +52,8 @@ async function doctor(context: Context, upgrade: boolean): Promise<void> {
     tell(context, found, reached.size, members.length);
     const older = examined.filter(({ problems }) => problems === 'older').map(({ endpoint }) => endpoint);
     if (older.length > 0) {
-      const what = 'full disks, certificates and addresses are unknown';
-      context.print(`Of ${older.join(', ')}, ${what}: an older version runs there.`);
+      const what = 'disk space, certificate and address checks';
+      context.print(`Skipped the ${what} for ${older.join(', ')}: they require a newer Roster version.`);
     }
     if (upgrade) context.print(isWrong ? NOT_READY : READY);
   }
@@ -127,7 +127,7 @@ async function clockSkew(context: Context, endpoint: string): Promise<number | u
   return date === undefined ? undefined : date - between;
 }
 
-const LABELS = { wrong: 'WRONG', warning: 'mind', note: 'note' };
+const LABELS = { wrong: 'Error', warning: 'Warning', note: 'Note' };
 
 function tell(context: Context, found: readonly Note[], reached: number, members: number): void {
   const order = Object.keys(LABELS);

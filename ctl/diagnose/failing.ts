@@ -23,10 +23,10 @@ interface Trouble {
 export function addFailingCommand(program: Command, context: Context): void {
   program
     .command('failing [service]')
-    .description('Shows which services and files fail, and why')
+    .description('Lists failing services and files with their errors')
     .addHelpText(
       'after',
-      '\nAgents from release 0.2.0 tell why services fail, and renderers with\n--publish why files do.\nExit code 0: nothing fails, 1: something fails.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => failing(context, service));
 }
@@ -35,7 +35,7 @@ async function failing(context: Context, service: string | undefined): Promise<v
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
   if (service?.includes('/') || service === '') {
-    throw new CommandError('failing takes the name of one service', Exit.BAD_ARGUMENTS);
+    throw new CommandError('failing expects a single service name, without slashes', Exit.BAD_ARGUMENTS);
   }
   const prefix = `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`;
   const instances = await readRecords(context, prefix, instance);
@@ -44,8 +44,7 @@ async function failing(context: Context, service: string | undefined): Promise<v
   if (format === 'json') context.print(JSON.stringify(troubles));
   else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
   if (troubles.length > 0) throw new CommandError('');
-  if (format === 'simple')
-    context.print(`No agent reports a failing ${service === undefined ? 'service' : 'instance'}.`);
+  if (format === 'simple') context.print(`No failing ${service === undefined ? 'services' : 'instances'} reported.`);
 }
 
 function instance(key: string, text: string): Trouble | undefined {

@@ -89,30 +89,30 @@ const answering = ({ examined }: Examination) =>
 function reachability({ members, examined }: Examination): Finding[] {
   const found = examined.flatMap(({ endpoint, problem }) => {
     if (problem === undefined) return [];
-    const hint = remedy(problem) ?? 'is its server running?';
-    return [wrong(`${endpoint} does not answer: ${problem.message.replace(`${endpoint}: `, '')}`, sentence(hint))];
+    const hint = remedy(problem) ?? 'check that the server is running';
+    return [wrong(`${endpoint} is unreachable: ${problem.message.replace(`${endpoint}: `, '')}`, sentence(hint))];
   });
   for (const { ID, name, clientURLs, isLearner } of members) {
     if (name !== '') {
       // Every member publishes its client URLs when it first starts; founders have their names before that.
       if (clientURLs.length > 0) continue;
-      const text = `member ${name} has never joined`;
+      const text = `member ${name} has never joined the cluster`;
       found.push(
-        wrong(text, 'Start it with the --initial-cluster of the other members. If it is running, see its log.'),
+        wrong(text, 'Start it with the same --initial-cluster as the other members. If it is running, check its log.'),
       );
       continue;
     }
     found.push(
       warning(
-        `member ${shortHexId(ID)} was added and has never been started`,
-        `Start it with --initial-cluster-state existing, or remove it${isLearner ? '' : ': it counts towards the quorum'}.`,
+        `member ${shortHexId(ID)} was added but never started`,
+        `Start it with --initial-cluster-state existing, or remove it${isLearner ? '' : ', because it counts toward quorum'}.`,
       ),
     );
   }
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   if (voters > 0 && voters % 2 === 0) {
     const text = `${voters} voting members tolerate no more failures than ${voters - 1} would`;
-    found.push(warning(text, 'Use an odd number: add or remove a member.'));
+    found.push(warning(text, 'Add or remove a member so that the number of voters is odd.'));
   }
   return found;
 }
@@ -124,7 +124,7 @@ function uncheckedPeerPorts(examination: Examination): Finding[] {
     if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
     return warning(
       `${endpoint} runs ${release}, which cannot report whether its peer port accepts user certificates`,
-      'Check that --peer-trusted-ca-file trusts a CA that signs only members (docs/tls.md), or upgrade the member.',
+      'Check that the CA in --peer-trusted-ca-file signs only member certificates (docs/tls.md), or upgrade.',
     );
   });
 }
@@ -134,9 +134,9 @@ function leadership(examination: Examination): Finding[] {
   const leaders = new Set<bigint>();
   for (const { endpoint, status } of answering(examination)) {
     if (status.leader === 0n) {
-      const text = `${endpoint} knows no leader: nothing can be written or read through it`;
+      const text = `${endpoint} has no leader and cannot serve reads or writes`;
       found.push(
-        wrong(text, 'Is a majority of the members running, and can they reach each other on their peer URLs?'),
+        wrong(text, 'Check that a majority of members are running and can reach each other at their peer URLs.'),
       );
     } else leaders.add(status.leader);
   }
@@ -144,16 +144,18 @@ function leadership(examination: Examination): Finding[] {
     const names = [...leaders].map((id) => nameOf(examination, id)).join(' and ');
     const text = `members disagree on the leader: ${names}`;
     found.push(
-      warning(
-        text,
-        'An election may be in progress: check again. If it persists, the members cannot reach each other.',
-      ),
+      warning(text, 'An election may be in progress. If this persists, check the network between the members.'),
     );
   }
   const clusters = new Set(answering(examination).map(({ status }) => status.header?.cluster_id));
   if (clusters.size > 1) {
     const text = `the endpoints belong to ${clusters.size} different clusters`;
-    found.push(wrong(text, 'Give the endpoints of one cluster; if they should be one, it was founded twice.'));
+    found.push(
+      wrong(
+        text,
+        'Use endpoints from a single cluster. If you expected one cluster, it was bootstrapped more than once.',
+      ),
+    );
   }
   return found;
 }
@@ -167,17 +169,17 @@ function alarms(examination: Examination): Finding[] {
     const name = nameOf(examination, memberID);
     if (alarm === AlarmType.values.NOSPACE) {
       return wrong(
-        `member ${name} is out of space: writes are refused in the whole cluster`,
-        'Compact (rosterctl compaction REV), on etcd rosterctl defrag too, or raise --quota-backend-bytes; then rosterctl alarm disarm. If its disk is full, free some space there.',
+        `member ${name} is out of space, so the cluster is rejecting writes`,
+        'Run rosterctl compaction REV (on etcd, also rosterctl defrag) or raise --quota-backend-bytes, then run rosterctl alarm disarm. If the disk is full, free up space first.',
       );
     }
     if (alarm === AlarmType.values.CORRUPT) {
       return wrong(
-        `member ${name} has different data than the others: writes are rejected`,
-        'Compare rosterctl endpoint hashkv --cluster; remove the member that differs and add it anew, then rosterctl alarm disarm.',
+        `member ${name} has inconsistent data, so the cluster is rejecting writes`,
+        'Find the member that differs with rosterctl endpoint hashkv --cluster, remove and re-add it, then run rosterctl alarm disarm.',
       );
     }
-    return wrong(`member ${name} has raised alarm ${alarm}`, 'See its log.');
+    return wrong(`member ${name} has raised alarm ${alarm}`, "Check the member's log.");
   });
 }
 
@@ -204,18 +206,23 @@ function certificate({ certificate: given }: Examination): Finding[] {
   const { fromMs, toMs, nowMs } = given;
   if (toMs - nowMs > Math.min(CERTIFICATE_LEFT_MS, (toMs - fromMs) * CERTIFICATE_LEFT_PART)) return [];
   const date = new Date(toMs).toISOString().slice(0, 10);
-  return [warning(`the client certificate of --cert ends on ${date}`, 'Renew it, also for programs that use it.')];
+  return [
+    warning(
+      `the client certificate (--cert) expires on ${date}`,
+      'Renew it and update every application that uses it.',
+    ),
+  ];
 }
 
 function reads({ examined }: Examination): Finding[] {
   return examined.flatMap(({ endpoint, readProblem, readMs, status }) => {
     if (readProblem !== undefined && status?.leader !== 0n && !status?.isLearner) {
-      const hint = remedy(readProblem) ?? 'See the log of that member.';
-      return [wrong(`${endpoint} cannot read: ${readProblem.message}`, sentence(hint))];
+      const hint = remedy(readProblem) ?? "Check the member's log.";
+      return [wrong(`${endpoint} cannot serve reads: ${readProblem.message}`, sentence(hint))];
     }
     if (readMs === undefined || readMs <= READ_MS_MAX) return [];
-    const text = `a read through ${endpoint} takes ${Math.round(readMs)} ms`;
-    return [warning(text, 'Is the network to it, or between the members, slow, or is the machine or its disk busy?')];
+    const text = `reads from ${endpoint} take ${Math.round(readMs)} ms`;
+    return [warning(text, 'Check network latency to and between the members, and the CPU and disk load on the host.')];
   });
 }
 
@@ -225,14 +232,14 @@ function quotas(examination: Examination): Finding[] {
     const found: Finding[] = [];
     if (dbSizeQuota > 0 && dbSizeInUse > dbSizeQuota * QUOTA_SHARE_MAX) {
       const share = Math.round((dbSizeInUse / dbSizeQuota) * 100);
-      const text = `${endpoint} uses ${share} % of its quota of ${humanBytes(dbSizeQuota)}`;
+      const text = `${endpoint} is using ${share}% of its ${humanBytes(dbSizeQuota)} quota`;
       found.push(
         warning(text, 'Delete keys, compact, shorten --auto-compaction-retention, or raise --quota-backend-bytes.'),
       );
     }
     if (dbSize - dbSizeInUse > Math.max(FREE_BYTES_MIN, dbSize * FREE_SHARE_MAX)) {
-      const text = `of the ${humanBytes(dbSize)} of the database at ${endpoint} only ${humanBytes(dbSizeInUse)} are in use`;
-      found.push(warning(text, 'On etcd, rosterctl defrag gives the rest back; Roster uses it again by itself.'));
+      const text = `the database at ${endpoint} is using only ${humanBytes(dbSizeInUse)} of ${humanBytes(dbSize)} allocated`;
+      found.push(warning(text, 'On etcd, run rosterctl defrag to reclaim the space. Roster reuses it automatically.'));
     }
     return found;
   });
@@ -247,13 +254,16 @@ function versions(examination: Examination): Finding[] {
   if (seen.size > 1) {
     const list = [...seen].map(([version, endpoints]) => `${version} (${endpoints.join(', ')})`).join(', ');
     found.push(
-      warning(`members run different versions: ${list}`, 'Finish the upgrade: the oldest decides what all can do.'),
+      warning(
+        `members are running different versions: ${list}`,
+        'Finish the upgrade. Until then, the cluster is limited to the features of the oldest version.',
+      ),
     );
   }
   const changing = answering(examination).find(({ status }) => status.downgradeInfo?.enabled === true);
   if (changing !== undefined) {
     const target = changing.status.downgradeInfo!.targetVersion;
-    found.push(warning(`a downgrade to ${target} is under way`, 'Finish it, or rosterctl downgrade cancel.'));
+    found.push(warning(`a downgrade to ${target} is in progress`, 'Finish it, or run rosterctl downgrade cancel.'));
   }
   return found;
 }
@@ -265,8 +275,18 @@ function learners(examination: Examination): Finding[] {
     const behind = newest - status.raftAppliedIndex;
     const id = shortHexId(status.header?.member_id ?? 0n);
     return behind > LEARNER_LAG_MAX
-      ? [warning(`${endpoint} is a learner, ${behind} entries behind`, 'Wait until it has caught up, then promote it.')]
-      : [warning(`${endpoint} is a learner that has caught up`, `rosterctl member promote ${id} lets it vote.`)];
+      ? [
+          warning(
+            `${endpoint} is a learner and is ${behind} entries behind`,
+            'Wait until it has caught up, then promote it.',
+          ),
+        ]
+      : [
+          warning(
+            `${endpoint} is a learner that has caught up`,
+            `Promote it to a voter: rosterctl member promote ${id}`,
+          ),
+        ];
   });
 }
 
@@ -274,8 +294,8 @@ function clocks({ examined }: Examination): Finding[] {
   return examined.flatMap(({ endpoint, clockSkewMs }) => {
     if (clockSkewMs === undefined || Math.abs(clockSkewMs) <= SKEW_MS_MAX) return [];
     const seconds = Math.round(Math.abs(clockSkewMs) / 1_000);
-    const text = `the clock of ${endpoint} is ${seconds} s ${clockSkewMs > 0 ? 'ahead of' : 'behind'} the one here`;
-    return [warning(text, 'Certificates and signed tokens go by clocks: run NTP on all machines.')];
+    const text = `the clock on ${endpoint} is ${seconds} s ${clockSkewMs > 0 ? 'ahead of' : 'behind'} the local clock`;
+    return [warning(text, 'Certificates and signed tokens depend on accurate clocks. Run NTP on all hosts.')];
   });
 }
 
@@ -285,12 +305,15 @@ function lags(examination: Examination): Finding[] {
     const found: Finding[] = [];
     if (lag > APPLY_LAG_MAX) {
       found.push(
-        warning(`${endpoint} has ${lag} entries yet to apply`, 'Is its disk, or its machine, too slow for the load?'),
+        warning(
+          `${endpoint} has a backlog of ${lag} unapplied entries`,
+          'Check whether its disk or CPU is overloaded.',
+        ),
       );
     }
     for (const text of status.errors) {
       if (/no leader|alarm/.test(text)) continue;
-      found.push(warning(`${endpoint} reports: ${text}`, 'See its log.'));
+      found.push(warning(`${endpoint} reports: ${text}`, "Check the member's log."));
     }
     return found;
   });

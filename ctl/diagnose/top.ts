@@ -32,7 +32,7 @@ const INTERVAL_MS_MIN = 100;
 export function addTopCommand(program: Command, context: Context): void {
   program
     .command('top')
-    .description('Shows the load of each member continuously')
+    .description('Shows live load statistics for each member')
     .option('--cluster', 'use all endpoints from the cluster member list')
     .option('--interval <duration>', 'interval between updates', '2s')
     .option('--count <n>', 'number of updates; 0 for no limit', integer('count'), 0)
@@ -43,7 +43,10 @@ export function addTopCommand(program: Command, context: Context): void {
 async function top(context: Context, flags: TopFlags): Promise<void> {
   const interval = parseDuration(flags.interval);
   if (interval === undefined || interval < INTERVAL_MS_MIN) {
-    throw new CommandError(`--interval is a duration of at least ${INTERVAL_MS_MIN}ms, such as 2s`, Exit.BAD_ARGUMENTS);
+    throw new CommandError(
+      `--interval must be a duration of at least ${INTERVAL_MS_MIN}ms, such as 2s`,
+      Exit.BAD_ARGUMENTS,
+    );
   }
   const { format } = context.globals;
   if (!['simple', 'table', 'json'].includes(format)) throw unsupported(format);

@@ -33,16 +33,16 @@ interface MigrateFlags {
 export function addMigrateCommand(program: Command, context: Context): void {
   const command = takesBytes(program.command('migrate [args...]'), { options: ['prefix', 'destPrefix'] })
     .usage('--from <endpoints> --to <endpoints> [options]')
-    .description('Copies a running store to another one, Roster or etcd');
-  addSideFlags(command, 'from', 'endpoints of the source, which is only read');
-  addSideFlags(command, 'to', 'endpoints of the target');
+    .description('Copies data between running Roster or etcd clusters');
+  addSideFlags(command, 'from', 'source endpoints (never written to)');
+  addSideFlags(command, 'to', 'target endpoints');
   command
-    .option('--prefix <prefix>', 'copy only keys with this prefix, and no users')
-    .option('--dest-prefix <prefix>', 'prefix of the copied keys at the target (default: the same)')
-    .option('--follow', 'continue to replicate changes until interrupted')
+    .option('--prefix <prefix>', 'copy only keys with this prefix, and skip users and roles')
+    .option('--dest-prefix <prefix>', 'key prefix on the target (default: same as --prefix)')
+    .option('--follow', 'keep replicating changes until interrupted')
     .option(...LISTEN_FLAG)
-    .option('--overwrite', 'allow a target that has keys; they are changed or deleted to match the source')
-    .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
+    .option('--overwrite', 'allow a non-empty target; its keys are changed or deleted to match the source')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .addHelpText('after', HELP)
     .action((args: string[], flags: MigrateFlags & SideFlags) => migrate(context, args, flags));
   // Flags of etcdctl and etcdutl, which convert data directories.
@@ -58,27 +58,27 @@ export function addMigrateCommand(program: Command, context: Context): void {
 }
 
 const HELP = `
-Keys keep their leases, and users their passwords. The target shows you as the
-author of all keys, and the time of the copy. Run it again after an
-interruption or to copy later changes: it continues where it stopped.
-Exit code 0: both stores are equal; 1: they differ, or an error.
+Leases and user passwords are preserved. The target's history shows you as the
+author of every key, with the time of the copy. To resume after an interruption
+or copy newer changes, run the same command again.
+Exits with code 0 if the stores match, and 1 if they differ or an error occurs.
 
 Examples:
-  $ rosterctl migrate --from old:2379 --to new:2379 --follow    # days before
-  $ rosterctl migrate --from old:2379 --to new:2379  # when writers have stopped
+  $ rosterctl migrate --from old:2379 --to new:2379 --follow    # ahead of time
+  $ rosterctl migrate --from old:2379 --to new:2379  # after stopping writers
   $ rosterctl migrate --from old:2379 --from-user root:secret --to new:2379
 
-docs/migration.md walks through a move from etcd and back.`;
+See docs/migration.md for how to migrate from etcd and back.`;
 
 async function migrate(context: Context, args: readonly string[], flags: MigrateFlags & SideFlags): Promise<void> {
   if (flags.from === undefined && flags.to === undefined) {
-    context.print('Nothing to migrate in a data directory: Roster has one format, for keys of etcd v2 and v3 alike.');
-    context.print('To move a running store into another one: rosterctl migrate --from ENDPOINTS --to ENDPOINTS');
+    context.print('Nothing to migrate: Roster data directories use one format for both etcd v2 and v3 keys.');
+    context.print('To copy data between running clusters: rosterctl migrate --from ENDPOINTS --to ENDPOINTS');
     return;
   }
-  if (args.length > 0) throw new CommandError('migrate takes no argument: give --from and --to', Exit.BAD_ARGUMENTS);
+  if (args.length > 0) throw new CommandError('migrate takes no arguments; use --from and --to', Exit.BAD_ARGUMENTS);
   if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
-  if (flags.maxTxnOps < 2) throw new CommandError('--max-txn-ops is at least 2', Exit.BAD_ARGUMENTS);
+  if (flags.maxTxnOps < 2) throw new CommandError('--max-txn-ops must be at least 2', Exit.BAD_ARGUMENTS);
   await withMonitor(context, 'migration', flags.listen, (tracker) => copy(context, flags, tracker));
 }
 
@@ -105,7 +105,7 @@ async function copy(context: Context, flags: MigrateFlags & SideFlags, tracker: 
     const leases = migration.leases.follow(AbortSignal.any([ended.signal, context.io.signal]));
     await Promise.race([run(migration, start, flags.follow === true), leases.then(() => new Promise<never>(() => {}))]);
   } catch (error) {
-    if (context.io.signal.aborted) context.warn('Interrupted. The same command goes on from here.');
+    if (context.io.signal.aborted) context.warn('Interrupted. Run the same command again to resume.');
     throw error;
   } finally {
     ended.abort();
@@ -122,14 +122,14 @@ async function begin(migration: Migration): Promise<number> {
   const { context, from, to, mark, leases, source, overwrite } = migration;
   const [here, there] = [await lookAt(from), await lookAt(to)];
   context.print(
-    `From ${from.name}: ${count(here.keys, 'key')} at revision ${here.revision}. To ${to.name}: ${count(there.keys, 'key')}.`,
+    `Source ${from.name}: ${count(here.keys, 'key')} at revision ${here.revision}. Target ${to.name}: ${count(there.keys, 'key')}.`,
   );
   const { standing } = mark;
   const isSame = standing?.source === source && standing.revision <= here.revision;
   if (!isSame && !overwrite && (there.keys > 0 || standing !== undefined)) {
-    const why = standing === undefined ? 'has keys already' : 'holds a part of another migration';
+    const why = standing === undefined ? 'is not empty' : 'contains data from another unfinished migration';
     const failure = new CommandError(`${to.name} ${why}: nothing was changed`);
-    failure.hint = 'take an empty store, or --overwrite, which changes and deletes keys until it equals the source';
+    failure.hint = 'use an empty target, or add --overwrite to change and delete its keys to match the source';
     throw failure;
   }
   await mark.write({ source, revision: isSame ? standing.revision : 0 });
@@ -140,7 +140,7 @@ async function begin(migration: Migration): Promise<number> {
   if (!isSame || standing.revision === 0) return 0;
   // A lease missing at the target may have expired there and deleted its keys.
   if (from.prefix !== '' || (await leases.adoptAll()) > 0) return 0;
-  context.print(`Continuing from revision ${standing.revision}.`);
+  context.print(`Resuming from revision ${standing.revision}.`);
   return standing.revision;
 }
 
@@ -153,13 +153,13 @@ async function run(migration: Migration, start: number, forever: boolean): Promi
   const compare = () => patiently(signal, () => verdict(migration, reached.revision));
   let equal = await compare();
   if (!equal && migration.leases.lost > 0) {
-    context.print('Leases have ended at the target before they could be renewed: comparing and copying again.');
+    context.print('Leases expired on the target before they could be renewed. Comparing and copying again.');
     reached.revision = (await catchUp(migration, 0)).revision;
     equal = await compare();
   }
   if (!equal) throw new CommandError('the stores differ');
   if (forever) {
-    context.print(`Following ${from.name} until interrupted.`);
+    context.print(`Replicating changes from ${from.name} until interrupted.`);
     for (let at = reached.revision; !signal.aborted; ) {
       const { revision, compacted } = await follow(migration, at, undefined, signal);
       at = compacted ? (await catchUp(migration, 0)).revision : revision;
@@ -168,18 +168,20 @@ async function run(migration: Migration, start: number, forever: boolean): Promi
   }
   const since = await catchUp(migration, reached.revision);
   if (since.changes > 0) {
-    context.print(`${from.name} still changes: ${count(since.changes, 'change')} since then, carried over, too.`);
-    context.print('To finish: stop its clients, then run the same command again.');
+    context.print(
+      `${from.name} is still receiving writes. Copied ${count(since.changes, 'more change')} after the comparison.`,
+    );
+    context.print("To finish, stop the source's clients and run the same command again.");
     return;
   }
   // Read before auth may be enabled, after which there may be no login yet.
   const there = await lookAt(to);
   await mark.remove();
   if (auth?.enabled === true) await enableAuth(migration, passwords);
-  context.print(`Complete. ${from.name} has not changed since: clients can use ${to.name} now.`);
+  context.print(`Migration complete. ${from.name} has no new changes, so you can switch clients to ${to.name}.`);
   if (there.revision >= since.revision) return;
   context.print(
-    `Restart clients that watch: they would wait for revision ${since.revision}, and the target is at ${there.revision}.`,
+    `Restart any clients that use watches. They expect revision ${since.revision}, but the target is at ${there.revision}.`,
   );
 }
 
@@ -200,7 +202,7 @@ async function catchUp(migration: Migration, start: number): Promise<Followed> {
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'Compacted') throw error;
     }
-    context.print(`${from.name} has compacted revisions that were still needed: comparing everything again.`);
+    context.print(`${from.name} compacted revisions that had not been copied yet. Comparing all keys again.`);
     at = 0;
   }
 }
@@ -208,15 +210,15 @@ async function catchUp(migration: Migration, start: number): Promise<Followed> {
 async function enableAuth({ context, to }: Migration, passwords: boolean): Promise<void> {
   if (!passwords) {
     context.warn(
-      `Auth is still off at ${to.name}: nobody could log in. Set the password of root, then: rosterctl auth enable`,
+      `Authentication is still disabled on ${to.name} because passwords were not copied. Set the root password, then run rosterctl auth enable`,
     );
     return;
   }
   try {
     await to.client.call(rpcs.authEnable, {}, to.call);
-    context.print(`Auth is on at ${to.name}, as at the source.`);
+    context.print(`Enabled authentication on ${to.name} to match the source.`);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    context.warn(`auth is still off at ${to.name}: ${error.message}`);
+    context.warn(`cannot enable authentication on ${to.name}: ${error.message}`);
   }
 }

@@ -91,8 +91,8 @@ export async function follow(
       if (goal !== undefined && result.revision >= goal) break;
       if (now - said.at < REPORT_MS || result.revision === said.revision) continue;
       said = { at: now, revision: result.revision };
-      const waiting = inbox.size > 0 ? `, ${count(inbox.size, 'revision')} waiting` : '';
-      context.print(`Followed ${from.name} to revision ${result.revision}${waiting}.`);
+      const waiting = inbox.size > 0 ? `, ${count(inbox.size, 'revision')} pending` : '';
+      context.print(`Replicated ${from.name} up to revision ${result.revision}${waiting}.`);
     }
   } finally {
     await inbox.close();
@@ -118,7 +118,7 @@ async function reportStall({ tracker, to }: Migration, writing: Promise<void>): 
 /** Copying an empty, rebuilt source would delete the only copy of the keys. */
 function confirmReset({ context, from, to, overwrite }: Migration): void {
   if (!overwrite) {
-    const failure = new CommandError(`${from.name} was restored or rebuilt; ${to.name} keeps the earlier keys`);
+    const failure = new CommandError(`${from.name} was restored or rebuilt; ${to.name} still has the earlier keys`);
     failure.hint = 'run the command again with --overwrite to make the target match the source';
     throw failure;
   }
@@ -242,7 +242,7 @@ async function write(migration: Migration, step: Step): Promise<void> {
   await batches.add([...step.changes.values()]);
   await batches.flush();
   if (transactions > 1) {
-    context.print(`Revision ${step.revision} is too large for one transaction: written as ${transactions}.`);
+    context.print(`Revision ${step.revision} is too large for one transaction and was split into ${transactions}.`);
   }
 }
 

@@ -44,7 +44,7 @@ export class Mark {
       const { source, revision } = objectOf(Buffer.from(found.value).toString());
       if (typeof source !== 'string' || typeof revision !== 'number') {
         throw new CommandError(
-          `the progress record ${shownKey(found.key)} at ${side.name} is damaged; delete it to start over`,
+          `the progress record ${shownKey(found.key)} on ${side.name} is damaged; delete it to start over`,
         );
       }
       mark.standing = { source, revision };
@@ -82,7 +82,7 @@ export class Mark {
     if (answer.succeeded) this.#modRevision = value.length === 0 ? 0 : (answer.header?.revision ?? 0);
     // An earlier attempt succeeded, but its response was lost.
     else if (bytesEqual(found?.value ?? new Uint8Array(0), value)) this.#modRevision = found?.mod_revision ?? 0;
-    else throw new CommandError(`another rosterctl migrate writes to ${this.#side.name}: end one of them`);
+    else throw new CommandError(`another migration is writing to ${this.#side.name}; run only one at a time`);
   }
 }
 

@@ -27,12 +27,12 @@ export interface Side {
 
 /** The flags of each side, without `--from-` or `--to-`. */
 const FLAGS: readonly [string, string][] = [
-  ['user <name:password>', 'user; must be root if auth is enabled'],
-  ['password <password>', 'password, if not given with the user'],
-  ['password-file <file>', 'file with the password, read at each login'],
-  ['cacert <file>', "certificate authorities that the server's certificate is checked against"],
+  ['user <name:password>', 'username; must be root if authentication is enabled'],
+  ['password <password>', 'password, if not included with the username'],
+  ['password-file <file>', 'file containing the password, reread on each login'],
+  ['cacert <file>', 'CA bundle used to verify the server certificate'],
   ['cert <file>', 'client certificate'],
-  ['key <file>', 'private key of the client certificate'],
+  ['key <file>', 'private key for the client certificate'],
 ];
 
 export function addSideFlags(command: Command, side: 'from' | 'to', what: string): void {
@@ -47,10 +47,10 @@ export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 
   const flag = (name: string) => (flags[`${side}${name}`] as string | undefined) ?? '';
   const name = flags[side] as string | undefined;
   if (name === undefined) {
-    throw new CommandError('migrate needs both stores: --from ENDPOINTS --to ENDPOINTS', Exit.BAD_ARGUMENTS);
+    throw new CommandError('migrate requires both --from and --to', Exit.BAD_ARGUMENTS);
   }
   const user = flag('User');
-  const question = `Password of ${user} (--${side}): `;
+  const question = `Password for ${user} (--${side}): `;
   const tls = readTls({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, { prefix: `${side}-` });
   const client = context.clientOf({
     endpoints: splitEndpoints(name),

@@ -56,14 +56,14 @@ export async function copyUsers(migration: Migration, auth: SnapshotAuth): Promi
     await copyUser(to, user, present.users.includes(user.name), takesHashes);
     if (!takesHashes && user.options?.no_password !== true) without.push(user.name);
   }
-  context.print(`Users: ${auth.users.length}, roles: ${auth.roles.length}.`);
+  context.print(`Copied ${count(auth.users.length, 'user')} and ${count(auth.roles.length, 'role')}.`);
   if (without.length > 0) {
-    context.warn(`${to.name} is older than etcd 3.5, which takes no password hashes.`);
-    context.warn(`hint: set new passwords there (rosterctl user passwd NAME) for ${without.join(', ')}`);
+    context.warn(`${to.name} cannot import password hashes, which requires etcd 3.5 or later.`);
+    context.warn(`hint: set new passwords on the target (rosterctl user passwd NAME) for ${without.join(', ')}`);
   }
   const others = present.users.filter((name) => !auth.users.some((user) => user.name === name));
   if (others.length > 0)
-    context.warn(`${count(others.length, 'user')} only at ${to.name}, left as is: ${others.join(', ')}`);
+    context.warn(`kept ${count(others.length, 'user')} found only on ${to.name}: ${others.join(', ')}`);
   return takesHashes;
 }
 

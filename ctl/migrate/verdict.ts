@@ -50,8 +50,8 @@ export async function verdict(migration: Migration, revision: number): Promise<b
   }
   context.print(`DIFFERENT: ${at}`);
   context.print(`  hashes ${here.digest('hex').slice(0, 32)} and ${copy.digest('hex').slice(0, 32)}`);
-  if (wrongLeases > 0) context.print(`  ${count(wrongLeases, 'lease')} missing at ${to.name}`);
-  if (different > 0) context.print(`  ${count(different, 'key')}; what ${to.name} would need:`);
+  if (wrongLeases > 0) context.print(`  ${count(wrongLeases, 'lease')} missing on ${to.name}`);
+  if (different > 0) context.print(`  ${count(different, 'key')} out of sync; changes needed on ${to.name}:`);
   for (const line of differences) context.print(`  ${line}`);
   return false;
 }

@@ -18,13 +18,13 @@ export function historyTable(changes: readonly Valued[], width: number, withKeys
     const when = author.time === undefined ? '-' : shortTime(author.time, now);
     return { change, cells: [String(revision), when, shownWho(author)] };
   });
-  const head = ['REVISION', 'WHEN', 'WHO'];
+  const head = ['REVISION', 'TIME', 'AUTHOR'];
   const widths = head.map((title, i) => Math.max(title.length, ...rows.map(({ cells }) => cells[i]!.length)));
   const left = (cells: readonly string[]) =>
     cells.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
   const indent = left(['', '', '']);
   const room = Math.max(width - indent.length, VALUE_MIN);
-  const lines = [`${left(head)}WHAT AND WHY`];
+  const lines = [`${left(head)}CHANGE`];
   for (const [index, { change, cells }] of rows.entries()) {
     const [first, ...more] = whatOf(change, room, withKeys);
     lines.push(left(cells) + first);
@@ -41,7 +41,7 @@ export function shownWho({ kind, name = '-' }: Author): string {
   // Names of users may have any characters.
   const safe = name.replace(/[\p{Cc}\p{Cf}]/gu, '?');
   const shown = safe.length > WHO_MAX ? `${safe.slice(0, WHO_MAX - 3)}...` : safe;
-  return kind === 'claimed' ? `${shown}?` : shown;
+  return kind === 'claimed' ? `${shown} (unverified)` : shown;
 }
 
 /** As in the output of diff and restore: + created, ~ changed, - deleted. */

@@ -39,28 +39,32 @@ const CHANGES_MAX = 10_000;
 export function addHistoryCommand(program: Command, context: Context): void {
   takesBytes(program.command('history [args...]'))
     .usage('[options] [<key> | <prefix>/]')
-    .description('Shows who changed keys, when, to what and why')
-    .option('--prefix', 'all keys with this prefix; not needed if it ends with a slash')
-    .option('--since <time>', 'only changes since then: "18:00", "yesterday 18:00", "2h ago"')
-    .option('--limit <n>', 'number of changes; 0 for all (default: 20 in a table without --since)', integer('limit'))
-    .option('--cursor <text>', 'continue where an earlier list ended, which printed this text')
-    .option('--keys-only', 'show no values, which may be secrets')
-    .option('--own', "also show Roster's own records")
-    .option('--changes', 'changes of keys, also below a prefix with releases')
+    .description('Shows the change history of a key or prefix')
+    .option('--prefix', 'treat the key as a prefix (implied by a trailing slash)')
+    .option('--since <time>', 'show changes since this time, such as "18:00" or "2h ago"')
+    .option(
+      '--limit <n>',
+      'maximum number of changes; 0 for all (default: 20 in a table without --since)',
+      integer('limit'),
+    )
+    .option('--cursor <cursor>', 'continue from the cursor printed by a previous command')
+    .option('--keys-only', 'hide values, which may contain secrets')
+    .option('--own', "include Roster's internal keys")
+    .option('--changes', 'list key changes instead of releases')
     .addHelpText(
       'after',
       `
-The newest change is first. A name with ? is the one that the client gave
-itself: nothing proves it. What was compacted is gone, except for the last
-change of each key. etcd keeps neither names nor times.
+The table lists the newest change first. "(unverified)" marks a name that the
+client reported without authenticating. Compaction removes all but the latest
+change to each key. etcd does not record authors or timestamps.
 
-For scripts, the newest change is last: in JSON, and in the lines that another
-program gets for a single key. -w table prints the table there, too.
+JSON output lists the newest change last. So does piped output for a single key,
+which has one line per change; use -w table to get the table instead.
 
 Examples:
   $ rosterctl history /app/port                # who changed this last?
   $ rosterctl history /app/ --since 18:00      # what changed since then?
-  $ rosterctl restore --prefix /app/ --at 18:00          # put it back`,
+  $ rosterctl restore --prefix /app/ --at 18:00          # undo the changes`,
     )
     .action((args: string[], flags: HistoryFlags) => history(context, args, flags));
 }
@@ -68,7 +72,7 @@ Examples:
 async function history(context: Context, args: readonly string[], flags: HistoryFlags): Promise<void> {
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'table' && format !== 'json') throw unsupported(format);
-  if (args.length > 1) throw new CommandError('history takes one key or prefix', Exit.BAD_ARGUMENTS);
+  if (args.length > 1) throw new CommandError('history accepts at most one key or prefix', Exit.BAD_ARGUMENTS);
   const name = args[0] ?? '';
   // Everything else is about changes of keys.
   if (name.endsWith('/') && format !== 'table' && Object.keys(flags).length === 0) {
@@ -124,8 +128,8 @@ async function sinceOf(context: Context, text: string): Promise<Date> {
     .catch((error: unknown) => {
       throw keepsNoHistory(error) ? withoutTimes('--since') : error;
     });
-  if (!exact) context.warn(`since ${longTime(time)}:`);
-  if (revision === 0 && first > 0) context.warn(`history reaches back to ${longTime(new Date(first))} only`);
+  if (!exact) context.warn(`changes since ${longTime(time)}:`);
+  if (revision === 0 && first > 0) context.warn(`history only goes back to ${longTime(new Date(first))}`);
   return time;
 }
 
@@ -139,7 +143,8 @@ async function notes(
 ): Promise<void> {
   const name = args[0] ?? '';
   if (isTerminal(context)) {
-    if (changes.some(({ author }) => author.kind === 'claimed')) context.warn('? = the name that a client gave itself');
+    if (changes.some(({ author }) => author.kind === 'claimed'))
+      context.warn('(unverified): the client reported this name without authenticating');
     const [last] = changes;
     if (last !== undefined && flags.cursor === undefined && !isRange(rangeOf(name, flags))) {
       context.warn(`to undo the last change: rosterctl restore ${shellWord(name)} --rev ${last.revision - 1}`);
@@ -147,24 +152,25 @@ async function notes(
   }
   if (next !== '') {
     // A script that gives a limit wants no more.
-    if (isTable || !flags.limit) context.warn(`older changes: add --cursor ${next}, or --limit 0 for all`);
+    if (isTable || !flags.limit) context.warn(`to see older changes, add --cursor ${next}, or --limit 0 for all`);
     return;
   }
   if (flags.since !== undefined) {
-    if (changes.length === 0) context.warn('nothing has changed since then');
+    if (changes.length === 0) context.warn('no changes in this period');
     return;
   }
   const range = rangeOf(name, flags);
   const compacted = await compactRevisionOf(context, range);
-  if (compacted > 0) context.warn(`revisions before ${compacted} are compacted: what was before cannot be told`);
+  if (compacted > 0) context.warn(`revisions before ${compacted} have been compacted and are no longer available`);
   if (changes.length > 0) return;
-  context.warn(`no change of ${goQuote(name)} is remembered`);
+  context.warn(`no history found for ${goQuote(name)}`);
   if (isRange(range)) return;
   const { count } = await context.client.range(
     { ...prefixRange(textToBytes(`${name}/`)), count_only: true },
     context.call,
   );
-  if (count > 0) context.warn(`hint: there are keys below it: rosterctl history ${shellWord(`${name}/`)}`);
+  if (count > 0)
+    context.warn(`hint: to see the keys under this prefix, run rosterctl history ${shellWord(`${name}/`)}`);
 }
 
 const shellWord = (text: string): string =>

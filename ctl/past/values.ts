@@ -31,8 +31,8 @@ export async function valuesOf(context: Context, changes: readonly PastChange[])
       const { value, version, lease } = pair;
       bytes += value.length;
       if (bytes > BYTES_MAX) {
-        const failure = new CommandError('the values of these changes have more than 64 MiB');
-        failure.hint = 'give a smaller --limit, or --keys-only';
+        const failure = new CommandError('the values of these changes exceed 64 MiB');
+        failure.hint = 'use a smaller --limit or --keys-only';
         throw failure;
       }
       valued[index] = { ...change, value, version, lease };

@@ -32,7 +32,7 @@ export function addAutoPromoteFlags(command: Command): Command {
   return command
     .option(
       '--promote-after <duration>',
-      'wait this long (such as 10m), then promote the canary; abort if an instance rejects it (alias: --everyone-after)',
+      'wait this long, such as 10m, then promote the canary if it is healthy, or abort it (alias: --everyone-after)',
     )
     .addOption(new Option('--everyone-after <duration>').hideHelp());
 }
@@ -69,7 +69,7 @@ export async function autoPromote(
     for (;;) {
       const state = await reader.readState(prefix);
       if (state.kind !== 'canary' || state.canary.release !== release) {
-        throw new CommandError(`the canary of release ${release} was ended by another client`);
+        throw new CommandError(`another client promoted or aborted the canary for release ${release}`);
       }
       const failure = canaryFailure(state, await reader.readSubscribers(state));
       if (failure?.kind === 'rejected' || performance.now() >= deadline) {
@@ -89,7 +89,7 @@ export async function autoPromote(
 
 function describeFailure(failure: CanaryFailure, release: number, after: string): string {
   if (failure.kind === 'rejected') return `${failure.name} rejected release ${release}: ${failure.why}`;
-  if (failure.kind === 'no-instances') return `no canary instance is left for release ${release}`;
+  if (failure.kind === 'no-instances') return `no canary instances remain for release ${release}`;
   const { names } = failure;
-  return `after ${after}, ${plural(names.length, 'instance')} did not run release ${release}, such as ${names[0]}`;
+  return `${plural(names.length, 'instance')} did not apply release ${release} within ${after} (including ${names[0]})`;
 }

@@ -23,11 +23,11 @@ export async function readEdits(
   const values = new Map<ByteString, ByteString | undefined>();
   const add = (option: string, value: ByteString | undefined) => {
     const key = prefix + textToByteString(option);
-    if (option === '') throw new CommandError('an option has no name', Exit.BAD_ARGUMENTS);
+    if (option === '') throw new CommandError('option names must not be empty', Exit.BAD_ARGUMENTS);
     if (option.startsWith('/')) {
-      throw new CommandError(`${option}: names are those below ${shownKey(prefix)}`, Exit.BAD_ARGUMENTS);
+      throw new CommandError(`${option}: option names must be relative to ${shownKey(prefix)}`, Exit.BAD_ARGUMENTS);
     }
-    if (values.has(key)) throw new CommandError(`${option} is given twice`, Exit.BAD_ARGUMENTS);
+    if (values.has(key)) throw new CommandError(`${option} is specified more than once`, Exit.BAD_ARGUMENTS);
     values.set(key, value);
   };
   for (const option of deleted) add(option, undefined);
@@ -50,7 +50,7 @@ async function copyOptions(
   names: readonly string[],
 ): Promise<ReadonlyMap<string, ByteString>> {
   if (names.length === 0) {
-    throw new CommandError('--from needs the names to copy: environments differ on purpose', Exit.BAD_ARGUMENTS);
+    throw new CommandError("--from requires the names of the options to copy, such as 'db/*'", Exit.BAD_ARGUMENTS);
   }
   const { prefix, release } = place;
   const values =
@@ -65,7 +65,7 @@ async function copyOptions(
       wanted.endsWith('*') ? option.startsWith(wanted.slice(0, -1)) : option === wanted,
     );
     if (matches.length === 0) {
-      throw new CommandError(`${shownKey(prefix)} has no ${shownKey(wanted)}`, Exit.INVALID_INPUT);
+      throw new CommandError(`${shownKey(prefix)} has no option matching ${shownKey(wanted)}`, Exit.INVALID_INPUT);
     }
     for (const [option, value] of matches) found.set(byteStringToText(option), value);
   }

@@ -24,23 +24,23 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
   const name = shownKey(prefix);
   switch (problem.kind) {
     case 'no-keys':
-      return { message: `there are no keys under ${name}`, exitCode: Exit.INVALID_INPUT };
+      return { message: `no keys found under ${name}`, exitCode: Exit.INVALID_INPUT };
     case 'overlap':
       return {
-        message: `${name} overlaps ${shownKey(problem.other)}, which has releases`,
+        message: `${name} overlaps ${shownKey(problem.other)}, which already has releases`,
         hint: `publish ${shownKey(problem.other)}, or use prefixes that are not nested`,
       };
     case 'too-large-to-read':
-      return { message: `cannot read ${name}: it has more than ${humanBytes(problem.max)} of values` };
+      return { message: `cannot read ${name}: its values exceed ${humanBytes(problem.max)}` };
     case 'too-large':
       return {
-        message: `${name} has ${humanBytes(problem.bytes)} of values: a release is limited to ${humanBytes(problem.max)}`,
+        message: `${name} has ${humanBytes(problem.bytes)} of values; the release limit is ${humanBytes(problem.max)}`,
         hint: 'publish its subdirectories as separate configurations',
       };
     case 'too-many-changes':
       return {
-        message: `${plural(problem.changes, 'change')}: a release is limited to ${problem.max}`,
-        hint: 'make them with rosterctl apply without -m, then record them: rosterctl config publish PREFIX -m WHY',
+        message: `cannot publish ${plural(problem.changes, 'change')}; releases are limited to ${problem.max}`,
+        hint: 'run rosterctl apply without -m, then publish the result: rosterctl config publish PREFIX -m MESSAGE',
       };
     case 'canary-in-progress':
       return {
@@ -49,17 +49,17 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
       };
     case 'no-stable-release':
       return {
-        message: `a canary needs a stable release, and ${name} has none`,
-        hint: `publish the current values first: rosterctl config publish ${name} -m WHY`,
+        message: `a canary requires a stable release, and ${name} has none`,
+        hint: `publish the current values first: rosterctl config publish ${name} -m MESSAGE`,
       };
     case 'no-subscribers':
       return {
-        message: `no instance is subscribed to ${name}: nothing was published`,
-        hint: 'a canary must report its name: client.config(PREFIX, { instance: NAME }), roster confd --publish state',
+        message: `no instances are subscribed to ${name}: nothing was published`,
+        hint: 'name each instance: use client.config(PREFIX, { instance: NAME }) or roster confd --publish state',
       };
     case 'no-match':
       return {
-        message: `none of ${plural(problem.subscribers, 'instance')} has ${problem.label}: nothing was published`,
+        message: `no instance matches ${problem.label} (${problem.subscribers} subscribed): nothing was published`,
         exitCode: Exit.INVALID_INPUT,
       };
   }

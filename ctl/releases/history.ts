@@ -63,16 +63,16 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
     `${current ? '* ' : ''}${release}`,
     shortTime(author.time!, now),
     shownWho(author),
-    only || 'everyone',
+    only || 'all',
   ]);
-  const head = ['RELEASE', 'WHEN', 'WHO', 'FOR'];
+  const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
   const start = (row: readonly string[]) =>
     row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
   const indent = start(['', '', '', '']);
-  context.print(`${start(head)}WHY`);
+  context.print(`${start(head)}MESSAGE`);
   for (const [i, { message, again }] of rows.entries()) {
-    const why = [message, again === undefined ? '' : `(release ${again} again)`]
+    const why = [message, again === undefined ? '' : `(rollback to release ${again})`]
       .filter((text) => text !== '')
       .join(' ');
     const [first = '', ...more] = wrapped(why, Math.max(widthOf(context) - indent.length, 12));
@@ -80,8 +80,8 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
     for (const line of more) context.print(indent + line);
   }
   context.print('');
-  if (drifted.length > 0) context.print(`Changed since, without a release: ${drifted.map(shownKey).join(', ')}`);
-  context.print(`* runs everywhere. Changes of single keys: rosterctl history ${shownKey(prefix)} --changes`);
+  if (drifted.length > 0) context.print(`Drift (changed outside a release): ${drifted.map(shownKey).join(', ')}`);
+  context.print(`* Stable release. For per-key changes: rosterctl history ${shownKey(prefix)} --changes`);
 }
 
 function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {

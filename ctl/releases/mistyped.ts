@@ -27,7 +27,7 @@ async function refuseIfEmpty(context: Context, text: string, guess: Guess): Prom
   const prefix = folderOf({ prefix: text, separator: '/' });
   // The user may have no right to read what was not named.
   if ((await hasKeys(context, prefix)) || !(await hasKeys(context, guess.prefix).catch(() => false))) return;
-  const failure = new CommandError(`there are no keys below ${shownKey(prefix)}`, Exit.INVALID_INPUT);
+  const failure = new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
   failure.hint = `did you mean ${guess.text}?`;
   throw failure;
 }

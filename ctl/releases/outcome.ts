@@ -40,7 +40,7 @@ export function showPlanned(context: Context, prefix: ByteString, plan: Plan, fl
 export function showDriftConflicts(context: Context, plan: Plan, flags: PrintFlags): void {
   const conflicts = plan.conflicts.map((change) => ({
     change: toPairChange(change),
-    why: 'was changed without a release',
+    why: 'changed outside a release',
   }));
   showConflicts(context, conflicts, flags);
 }
@@ -69,25 +69,26 @@ export function showOutcome(context: Context, prefix: ByteString, outcome: Outco
 
 function linesOf(prefix: string, outcome: Outcome): string[] {
   const { kind, release } = outcome;
-  if (kind === 'unchanged') return [`Nothing to publish: release ${release} has these values, and everyone runs it.`];
+  if (kind === 'unchanged') return [`Nothing to publish: the stable release (${release}) already has these values.`];
   if (kind === 'aborted')
-    return [`The trial of release ${outcome.canary} has ended: everyone runs release ${release}.`];
+    return [`Aborted the canary for release ${outcome.canary}. Release ${release} is active for all instances.`];
   if (kind === 'stable') {
     const { plan, keys, again } = outcome;
-    const same = again === undefined ? '' : ` (release ${again} again)`;
-    const what =
-      plan.changes.length === 0 && keys > 0 && same === '' ? `${plural(keys, 'key')}, as they are` : 'for everyone';
+    const same = again === undefined ? '' : ` (rollback to release ${again})`;
+    const isUnchanged = plan.changes.length === 0 && keys > 0 && same === '';
+    const what = isUnchanged ? `: ${plural(keys, 'key')}, no changes` : ' to all instances';
     // A mistyped prefix shows.
-    const isNew = release === 1 && keys === 0 ? [`There were no keys below ${prefix} before.`] : [];
-    return [`Release ${release} of ${prefix}${same}: ${what}.`, ...isNew];
+    const isNew = release === 1 && keys === 0 ? [`${prefix} is a new prefix: it had no keys before this release.`] : [];
+    return [`Published release ${release} of ${prefix}${what}${same}.`, ...isNew];
   }
   const { stable } = outcome;
   const { names, size } = outcome.selection;
   const shown = names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
   return [
-    `Release ${release} of ${prefix}: for ${size} programs (${shown}). The others stay on release ${stable}.`,
-    `  for everyone:  rosterctl config publish ${prefix}@${release}`,
-    `  back:          rosterctl config publish ${prefix}@${stable}`,
+    `Started a canary for release ${release} of ${prefix} on ${size} instances (${shown}).`,
+    `Other instances stay on release ${stable}.`,
+    `  To promote:  rosterctl config publish ${prefix}@${release}`,
+    `  To abort:    rosterctl config publish ${prefix}@${stable}`,
   ];
 }
 
@@ -96,7 +97,7 @@ function printChanges(context: Context, { changes, drift }: Plan, { keysOnly }: 
   for (const line of changes.flatMap((change) => changeLines(toPairChange(change), width, keysOnly)))
     context.print(line);
   if (drift.length === 0) return;
-  context.print(`Changed without a release, and part of this one: ${drift.map(shownKey).join(', ')}`);
+  context.print(`Drift included in this release: ${drift.map(shownKey).join(', ')}`);
 }
 
 function printJson(

@@ -17,25 +17,25 @@ type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags;
 export function addPublishCommand(config: Command, context: Context): void {
   const command = config.command('publish [args...]');
   takesBytes(command, { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
-    .usage('<prefix>[@N] [NAME=VALUE]... -m <why> [options]')
-    .description('Publishes the keys below a prefix as a numbered release')
-    .option('--delete <name>', 'delete an option; can be repeated', (name, names: string[]) => [...names, name], [])
-    .option('--from <prefix>', 'copy options with these names from there; db/* is all below db/')
-    .option('--canary <which>', 'only for some programs: 2, 10%, zone=a or instance=web-2');
+    .usage('<prefix>[@N] [NAME=VALUE]... -m <message> [options]')
+    .description('Publishes the keys under a prefix as a numbered release')
+    .option('--delete <name>', 'delete an option (repeatable)', (name, names: string[]) => [...names, name], [])
+    .option('--from <prefix>', 'copy the named options from this prefix; db/* matches everything under db/')
+    .option('--canary <selector>', 'publish to a subset of instances: 2, 10%, zone=a or instance=web-2');
   addAutoPromoteFlags(command)
-    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
-    .option('--force', 'with @N: also undo what was changed without a release')
-    .option('--keys-only', 'show no values, which may be secrets')
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--force', 'with @N, also overwrite drift (changes made outside a release)')
+    .option('--keys-only', 'hide values, which may contain secrets')
     .addHelpText(
       'after',
       `
-A release is a copy of all values, with who published it, when and why. The keys
-stay what they are for every client. <prefix>@N, such as /config/web/@2, is
-release N: publish it, and everyone runs its values.
+A release records all values under the prefix, with an author, time and message.
+Clients can still read the keys as usual. <prefix>@N, such as /config/web/@2,
+refers to release N. Publish it to roll back, or to promote or abort a canary.
 
 Examples:
   $ rosterctl config publish /config/web/ -m "First release"
-  $ rosterctl config publish /config/web/ port=9090 db/pool=20 -m "More load"
+  $ rosterctl config publish /config/web/ port=9090 db/pool=20 -m "Scale up"
   $ rosterctl config publish /config/web/ db/pool=50 -m Sale --canary 10%
   $ rosterctl config publish /config/web/@1 -m "Port 9090 is blocked"
   $ rosterctl config publish /config/web/ --from /config/test/ 'db/*' -m Sale`,
@@ -47,12 +47,12 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
   const [name, ...options] = args;
-  if (name === undefined) throw new CommandError('config publish needs a prefix', Exit.BAD_ARGUMENTS);
+  if (name === undefined) throw new CommandError('config publish requires a prefix', Exit.BAD_ARGUMENTS);
   const place = parsePlace(name);
   refuseOwnKeys(place.prefix);
   const isRepeat = place.release !== undefined;
   if (isRepeat && options.length + flags.delete.length > 0) {
-    throw new CommandError(`${name} is published as it is: make changes in another release`, Exit.BAD_ARGUMENTS);
+    throw new CommandError(`cannot modify ${name}; publish the changes as a new release`, Exit.BAD_ARGUMENTS);
   }
   const promoteAfter = readPromoteAfter(flags);
   if (!isRepeat) await refuseMistyped(context, name);
@@ -67,5 +67,8 @@ function refuseOwnKeys(prefix: ByteString): void {
   const own = ownPrefixAt(prefix);
   if (own === undefined) return;
   const name = prefix === '' ? 'all keys' : shownKey(prefix);
-  throw new CommandError(`${name}: keys below ${own} are Roster's own and have no releases`, Exit.BAD_ARGUMENTS);
+  throw new CommandError(
+    `${name}: keys under ${own} are reserved for Roster and cannot be published`,
+    Exit.BAD_ARGUMENTS,
+  );
 }

@@ -168,9 +168,9 @@ async function resolveSelector(
 async function askMessage({ globals, io }: Context, { release }: Place): Promise<string> {
   const { message } = globals;
   if (message !== '' || release !== undefined) return message;
-  const answer = (await askLine(io, 'Why? '))?.trim() ?? '';
+  const answer = (await askLine(io, 'Release message: '))?.trim() ?? '';
   if (answer !== '') return answer;
-  throw new CommandError('say why with -m TEXT', Exit.BAD_ARGUMENTS);
+  throw new CommandError('a release requires a message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
 }
 
 /** During a canary, only its release or the stable one can be published. Returns true for the latter, an abort. */
@@ -188,13 +188,13 @@ function assertNotOvertaken(first: Configuration, now: Configuration, { changes 
   const isUntouched = changes.every(({ key, before }) => first.entries.get(key)?.modRevision === before?.modRevision);
   if (place.release === undefined && isUntouched) return;
   throw new CommandError(
-    `${now.stable?.by ?? 'somebody'} has published release ${release} meanwhile: nothing was changed`,
+    `${now.stable?.by ?? 'another client'} published release ${release} concurrently: nothing was changed`,
   );
 }
 
 function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
   showDriftConflicts(context, plan, flags);
-  const failure = new CommandError(`nothing was changed, because of ${plural(plan.conflicts.length, 'conflict')}`);
-  failure.hint = `overwrite with --force, or keep: rosterctl config publish ${shownKey(place.prefix)} -m WHY`;
+  const failure = new CommandError(`found ${plural(plan.conflicts.length, 'conflict')}: nothing was changed`);
+  failure.hint = `use --force to overwrite the drift, or keep it: rosterctl config publish ${shownKey(place.prefix)} -m MESSAGE`;
   return failure;
 }

@@ -57,11 +57,11 @@ export async function loadConfiguration(context: Context, prefix: ByteString): P
   const configuration = await openReader(context).readConfiguration(prefix).catch(rethrowForUser);
   if (configuration.isDamaged) {
     const name = shownKey(prefix);
-    context.warnOnce(`Warning: the release records of ${name} are damaged, so its state may be shown incorrectly`);
+    context.warnOnce(`Warning: the release records of ${name} are damaged, so the reported state may be incorrect`);
     context.warnOnce(
       configuration.kind === 'canary'
-        ? `hint: first abort the canary: rosterctl config publish ${name}@${configuration.record.release}`
-        : `hint: a new release repairs them: rosterctl config publish ${name} -m WHY`,
+        ? `hint: abort the canary first: rosterctl config publish ${name}@${configuration.record.release}`
+        : `hint: publish a new release to repair them: rosterctl config publish ${name} -m MESSAGE`,
     );
   }
   return configuration;
@@ -79,7 +79,8 @@ export async function requireRelease(context: Context, prefix: ByteString, numbe
   }
   const kept = (await reader.readHistory(prefix)).map((release) => release.number);
   if (kept.length === 0) throw new CommandError(`${name} has no releases yet`, Exit.INVALID_INPUT);
-  const range = kept.length === 1 ? `only ${kept[0]} is kept` : `those from ${kept.at(-1)} to ${kept[0]} are kept`;
+  const range =
+    kept.length === 1 ? `only release ${kept[0]} is available` : `releases ${kept.at(-1)} to ${kept[0]} are available`;
   throw new CommandError(`${name} has no release ${number}: ${range}`, Exit.INVALID_INPUT);
 }
 

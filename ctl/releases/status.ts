@@ -20,15 +20,15 @@ const DIFFERS = 2;
 export function addStatusCommand(config: Command, context: Context): void {
   takesBytes(config.command('status [args...]'))
     .usage('[<prefix>] [options]')
-    .description('Shows which programs run which release; exit code 2 if one does not run what it should')
-    .option('--all', 'list every program, not only those unlike the others')
+    .description('Shows which release each instance is running; exits with code 2 if any instance is out of sync')
+    .option('--all', 'list all instances, including those that are in sync')
     .action((args: string[], { all = false }: { all?: boolean }) => status(context, args, all));
 }
 
 async function status(context: Context, args: readonly string[], all: boolean): Promise<void> {
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
-  if (args.length > 1) throw new CommandError('config status takes one prefix', Exit.BAD_ARGUMENTS);
+  if (args.length > 1) throw new CommandError('config status accepts at most one prefix', Exit.BAD_ARGUMENTS);
   const [name] = args;
   const isOverview = name === undefined;
   if (!isOverview) await refuseMistyped(context, name);
@@ -49,7 +49,8 @@ async function status(context: Context, args: readonly string[], all: boolean): 
     }
   }
   if (format === 'json') context.print(JSON.stringify(isOverview ? rows : rows[0]));
-  else if (prefixes.length === 0) context.print('There are no releases yet: rosterctl config publish PREFIX -m WHY');
+  else if (prefixes.length === 0)
+    context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
 }
 
 /** One unreadable configuration must not hide the others. */
@@ -65,7 +66,7 @@ async function loadOrWarn(context: Context, prefix: ByteString): Promise<Configu
 
 function explainUnreleased(prefix: ByteString, released: readonly ByteString[]): CommandError {
   const failure = new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
-  if (released.length > 0) failure.hint = `these have some: ${released.slice(0, 5).map(shownKey).join(', ')}`;
+  if (released.length > 0) failure.hint = `prefixes with releases: ${released.slice(0, 5).map(shownKey).join(', ')}`;
   return failure;
 }
 
@@ -74,23 +75,24 @@ function formatLines(configuration: Configuration, subscribers: readonly Subscri
   const lines = [getStableRelease(configuration), ...(canary === undefined ? [] : [canary])].flatMap((release) => {
     const due = subscribers.filter((subscriber) => subscriber.due === release);
     const running = due.filter(({ runs }) => runs === release);
-    const count = due.length === 0 ? 'no program tells that it runs it' : `${running.length} of ${due.length} run it`;
+    const count =
+      due.length === 0 ? 'no instances report this release' : `running on ${running.length}/${due.length} instances`;
     return [
-      `Release ${release}: ${count}${release === canary ? ' (a trial)' : ''}.`,
+      `Release ${release}${release === canary ? ' (canary)' : ''}: ${count}.`,
       ...due.filter((subscriber) => !isInSync(subscriber)).map(formatOutOfSync),
       ...(all ? due.filter(isInSync).map(({ name }) => `  ${name}`) : []),
     ];
   });
   const drift = findDrift(configuration);
-  if (drift.length > 0) lines.push(`Changed without a release: ${drift.map(shownKey).join(', ')}`);
+  if (drift.length > 0) lines.push(`Drift (changed outside a release): ${drift.map(shownKey).join(', ')}`);
   return lines;
 }
 
 function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {
-  const start = `  ${name} runs ${runs === 0 ? 'none' : runs}`;
+  const start = `  ${name} ${runs === 0 ? 'has no release loaded' : `is running release ${runs}`}`;
   if (rejection === undefined) return start;
-  if (runs === due) return `${start}, but refuses the keys as they are: ${rejection.why}`;
-  return `${start}, because it refuses ${rejection.release}: ${rejection.why}`;
+  if (runs === due) return `${start} but rejected the current values: ${rejection.why}`;
+  return `${start} because it rejected release ${rejection.release}: ${rejection.why}`;
 }
 
 function formatJson(configuration: Configuration, subscribers: readonly Subscriber[]): object {

@@ -106,8 +106,8 @@ function isTooLarge(error: RosterError): boolean {
 
 function tooLarge({ key, bytes }: Sized, cause: RosterError): CommandError {
   const name = goQuote(fromByteString(key));
-  const failure = new CommandError(`the store refuses ${name}: ${humanBytes(bytes)} are too large for one request`);
-  failure.hint = 'raise --max-request-bytes of its servers, then run the command again';
+  const failure = new CommandError(`the cluster rejected ${name}: ${humanBytes(bytes)} exceeds the request size limit`);
+  failure.hint = 'raise --max-request-bytes on the members, then run the command again';
   failure.cause = cause;
   return failure;
 }

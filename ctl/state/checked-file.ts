@@ -47,7 +47,7 @@ export async function checkedFile(path: string, name = path): Promise<CheckedFil
   }
   if (size > SORTED_BYTES_MAX) {
     throw new CommandError(
-      `${name} has its keys out of order and is too large to sort: ${humanBytes(size)}, at most ${humanBytes(SORTED_BYTES_MAX)}`,
+      `${name} has unsorted keys and is too large to sort (${humanBytes(size)}; the limit is ${humanBytes(SORTED_BYTES_MAX)})`,
       Exit.INVALID_INPUT,
     );
   }
@@ -60,7 +60,7 @@ export async function checkedFile(path: string, name = path): Promise<CheckedFil
 function expectPrefix(file: ExportFile, entries: readonly (Entry | undefined)[]): void {
   const { prefix } = file;
   const wrong = entries.find((entry) => entry !== undefined && !entry.key.startsWith(prefix ?? ''));
-  if (wrong !== undefined) throw file.wrong(wrong.place, 'this key does not begin with the "prefix" of the file');
+  if (wrong !== undefined) throw file.wrong(wrong.place, 'key does not start with the "prefix" declared in the file');
 }
 
 async function sortedEntries(file: ExportFile): Promise<Entry[]> {
@@ -80,10 +80,10 @@ async function* inParts(all: readonly Entry[]): AsyncGenerator<Entry[], void> {
 }
 
 const twice = (file: ExportFile, { place }: Entry, first: Entry): Error =>
-  file.wrong(place, `this key is there twice, first in line ${first.place.line}`);
+  file.wrong(place, `duplicate key (first defined on line ${first.place.line})`);
 
 function learnLease(file: ExportFile, leases: Map<bigint, number>, { lease, ttl, place }: Entry): void {
   const known = leases.get(lease!) ?? ttl;
-  if (known !== ttl) throw file.wrong(place, `this lease has a ttl of ${known} seconds further up`);
+  if (known !== ttl) throw file.wrong(place, `this lease was already defined with a ttl of ${known} seconds`);
   leases.set(lease!, ttl);
 }

@@ -35,24 +35,24 @@ export class ExportFile {
   async *entries(): AsyncGenerator<Entry[], void> {
     const seen = new Set<string>();
     try {
-      const start = await this.#expect('{', 'an export begins with {');
+      const start = await this.#expect('{', 'expected { at the start of the file');
       for await (const field of this.#fields()) {
-        if (seen.has(field.text)) throw this.wrong(field, `"${field.text}" is there twice`);
+        if (seen.has(field.text)) throw this.wrong(field, `duplicate field "${field.text}"`);
         seen.add(field.text);
         if (field.text === 'keys') {
-          await this.#expect('{', 'the keys stand between { and }');
+          await this.#expect('{', '"keys" must be an object');
           yield* this.#keys();
         } else if (field.text === 'prefix') {
-          this.prefix = this.#key(await this.#expect('string', 'the prefix is a string'));
+          this.prefix = this.#key(await this.#expect('string', '"prefix" must be a string'));
         } else if (field.text === 'rosterExport') {
           const version = await this.#tokens.next();
           if (version.text !== String(VERSION)) {
-            throw this.wrong(version, `this rosterctl reads version ${VERSION} of the format, not ${version.text}`);
+            throw this.wrong(version, `unsupported format version ${version.text}; expected ${VERSION}`);
           }
-        } else throw this.wrong(field, `unknown field "${field.text}": keys stand within "keys": { }`);
+        } else throw this.wrong(field, `unknown field "${field.text}"; keys belong inside "keys": { }`);
       }
-      if (!seen.has('keys')) throw this.wrong(start, 'there is no field "keys"');
-      await this.#expect('end', 'nothing may follow the last }');
+      if (!seen.has('keys')) throw this.wrong(start, 'missing field "keys"');
+      await this.#expect('end', 'expected the file to end after the closing }');
     } finally {
       await this.#tokens.close();
     }
@@ -62,7 +62,7 @@ export class ExportFile {
     let entries: Entry[] = [];
     for await (const name of this.#fields()) {
       const key = this.#key(name);
-      if (key === '') throw this.wrong(name, 'a key has at least one character');
+      if (key === '') throw this.wrong(name, 'keys must not be empty');
       const { line, column } = name;
       entries.push({ key, ...(await this.#value(await this.#tokens.next())), place: { line, column } });
       if (entries.length < ENTRIES_AT_ONCE) continue;
@@ -80,58 +80,57 @@ export class ExportFile {
   async #value(token: Token): Promise<Pick<Entry, 'value' | 'lease' | 'ttl'>> {
     if (token.kind === 'string') return { value: Buffer.from(token.text), lease: undefined, ttl: 0 };
     if (token.kind !== '{') {
-      const written = token.kind === 'number' || token.kind === 'word' ? `: write "${token.text}"` : '';
-      throw this.wrong(token, `a value is a string${written}`);
+      const written = token.kind === 'number' || token.kind === 'word' ? `; use "${token.text}"` : '';
+      throw this.wrong(token, `values must be strings${written}`);
     }
     let value: Uint8Array | undefined;
     let lease: bigint | undefined;
     let ttl = 0;
     for await (const field of this.#fields()) {
       if (['value', 'lines', 'base64'].includes(field.text)) {
-        if (value !== undefined) throw this.wrong(field, 'the value is there twice');
+        if (value !== undefined) throw this.wrong(field, 'only one of "value", "lines" and "base64" is allowed');
         value = await this.#content(field.text);
       } else if (field.text === 'lease') {
-        const token = await this.#expect('string', 'a lease is a string of hexadecimal digits');
+        const token = await this.#expect('string', '"lease" must be a hexadecimal string');
         const id = /^[\dA-Fa-f]{1,16}$/.test(token.text) ? BigInt.asIntN(64, BigInt(`0x${token.text}`)) : 0n;
-        if (id === 0n) throw this.wrong(token, 'a lease is a string of hexadecimal digits, not zero');
+        if (id === 0n) throw this.wrong(token, '"lease" must be a nonzero hexadecimal ID');
         lease = id;
       } else if (field.text === 'ttl') {
-        const token = await this.#expect('number', 'a ttl is a number of seconds');
+        const token = await this.#expect('number', '"ttl" must be a number of seconds');
         const seconds = parseInteger(token.text);
-        if (typeof seconds !== 'bigint' || seconds < 1n) throw this.wrong(token, 'a ttl is at least one whole second');
+        if (typeof seconds !== 'bigint' || seconds < 1n) throw this.wrong(token, '"ttl" must be a positive integer');
         ttl = Number(seconds);
-      } else
-        throw this.wrong(field, `unknown field "${field.text}": a value has value, lines or base64, lease and ttl`);
+      } else throw this.wrong(field, `unknown field "${field.text}"; expected value, lines, base64, lease or ttl`);
     }
-    if (value === undefined) throw this.wrong(token, 'there is no value: "value", "lines" or "base64"');
-    if ((lease === undefined) !== (ttl === 0)) throw this.wrong(token, '"lease" and "ttl" go together');
+    if (value === undefined) throw this.wrong(token, 'missing "value", "lines" or "base64"');
+    if ((lease === undefined) !== (ttl === 0)) throw this.wrong(token, '"lease" and "ttl" must be set together');
     return { value, lease, ttl };
   }
 
   async #content(form: string): Promise<Uint8Array> {
     if (form !== 'lines') {
-      const token = await this.#expect('string', `"${form}" is a string`);
+      const token = await this.#expect('string', `"${form}" must be a string`);
       return form === 'value' ? Buffer.from(token.text) : this.#octets(token, token.text);
     }
-    await this.#expect('[', '"lines" is a list of strings');
+    await this.#expect('[', '"lines" must be a list of strings');
     const lines: string[] = [];
     for (
       let token = await this.#tokens.next();
       token.kind !== ']' || lines.length > 0;
       token = await this.#tokens.next()
     ) {
-      if (token.kind !== 'string') throw this.wrong(token, 'a line is a string, and no comma follows the last one');
+      if (token.kind !== 'string') throw this.wrong(token, '"lines" must contain only strings, with no trailing comma');
       lines.push(token.text);
       const next = await this.#tokens.next();
       if (next.kind === ']') break;
-      if (next.kind !== ',') throw this.wrong(next, 'a comma is missing before this line');
+      if (next.kind !== ',') throw this.wrong(next, 'missing comma before this line');
     }
     return Buffer.from(lines.join('\n'));
   }
 
   #octets(place: Place, text: string): Uint8Array {
     const octets = fromBase64(text);
-    if (octets === undefined) throw this.wrong(place, 'this is not base64');
+    if (octets === undefined) throw this.wrong(place, 'invalid base64');
     return octets;
   }
 
@@ -140,7 +139,7 @@ export class ExportFile {
     let token = await this.#tokens.next();
     if (token.kind === '}') return;
     for (;;) {
-      if (token.kind === '}') throw this.wrong(token, 'no comma may stand before }: remove it');
+      if (token.kind === '}') throw this.wrong(token, 'trailing comma before } is not allowed');
       if (token.kind !== 'string') throw this.wrong(token, `expected a name in double quotes, found ${found(token)}`);
       await this.#expect(':', 'expected : after the name');
       yield token;

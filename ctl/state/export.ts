@@ -14,6 +14,7 @@ import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { textPrefix } from '../v3/key-range.ts';
 import { expectArguments, integer } from '../v3/numbers.ts';
 import { entryText, headText, TAIL_TEXT } from './export-text.ts';
+import { plural } from './plan.ts';
 
 interface ExportFlags {
   prefix?: string;
@@ -25,16 +26,16 @@ interface ExportFlags {
 export function addExportCommand(program: Command, context: Context): void {
   takesBytes(program.command('export [args...]'), { options: ['prefix'] })
     .usage('[options] > <file.json>')
-    .description('Writes keys and values as readable JSON')
-    .option('--prefix <prefix>', 'only keys with this prefix')
-    .option('--rev <n>', 'revision to read at; 0 for the current one', integer('rev'), 0)
+    .description('Exports keys and values as human-readable JSON')
+    .option('--prefix <prefix>', 'export only keys with this prefix')
+    .option('--rev <n>', 'revision to export; 0 for the latest', integer('rev'), 0)
     .option('--at <time>', AT_TEXT)
     .option('--leases', 'include the lease and TTL of each key')
     .addHelpText(
       'after',
       `
-Keys come in order, each on a line of its own; equal data makes equal files.
-rosterctl import reads the file back.
+Keys are sorted and written one per line, so the same data always produces the
+same file. Use rosterctl import to load the file.
 
 Examples:
   $ rosterctl export --prefix /app/ > app.json
@@ -44,7 +45,7 @@ Examples:
 }
 
 async function exportKeys(context: Context, args: readonly string[], flags: ExportFlags): Promise<void> {
-  expectArguments(args, 0, 'export takes no argument: give --prefix, and > FILE for a file');
+  expectArguments(args, 0, 'export takes no arguments; use --prefix to select keys and > FILE to save them');
   const { prefix = '' } = flags;
   const write = async (text: string): Promise<void> => {
     if (!context.io.stdout.write(text)) await once(context.io.stdout, 'drain', context.call);
@@ -74,10 +75,10 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
     bar.end();
   }
   await write(TAIL_TEXT);
-  if (ended > 0) context.warn(`left out, since their leases have ended: ${ended} keys`);
+  if (ended > 0) context.warn(`skipped ${plural(ended, 'key')} with an expired lease`);
   if (leased > 0 && flags.leases !== true) {
     context.warn(
-      `keys with a lease: ${leased}. Imported from this file they never expire; --leases writes leases, too.`,
+      `exported ${plural(leased, 'leased key')} without leases; imported keys will never expire unless you export with --leases`,
     );
   }
 }

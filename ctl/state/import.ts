@@ -29,32 +29,33 @@ export function addImportCommand(program: Command, context: Context): void {
   program
     .command('import [args...]')
     .usage('<file.json> [options]')
-    .description('Writes the keys of an exported file to the store')
+    .description('Imports keys from a file created by export')
     .option('--prune', 'delete keys under the prefix that are not in the file')
-    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
-    .option('--dry-run', 'the same, with exit code 0')
-    .option('--yes', 'make the changes without asking')
-    .option('--all', 'show all changes, not only the first 50')
-    .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--dry-run', 'like --plan, but exit with code 0')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--all', 'show all changes instead of the first 50')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .addHelpText(
       'after',
       `
-Checks the whole file, shows the planned changes, and asks. Keys that another
-client changes in the meantime are left alone (exit code 1).
-Reads standard input if the file is -.
+Validates the file, shows the planned changes, and asks for confirmation. Keys
+that another client changes in the meantime are skipped (exit code 1).
+Use - as the file name to read from standard input.
 
 Examples:
   $ rosterctl import app.json --plan
   $ rosterctl import app.json --prune --yes
 
-A snapshot of etcd 0.4 is imported with: rosterctl import --snap FILE`,
+To import an etcd 0.4 snapshot: rosterctl import --snap FILE`,
     )
     .action((args: string[], flags: ImportFlags) => importFile(context, args, flags));
 }
 
 async function importFile(context: Context, args: readonly string[], flags: ImportFlags): Promise<void> {
   if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
-  if (args.length !== 1) throw new CommandError('import needs one file, or - for standard input', Exit.BAD_ARGUMENTS);
+  if (args.length !== 1)
+    throw new CommandError('import requires exactly one file, or - for standard input', Exit.BAD_ARGUMENTS);
   context.because(`imported from ${args[0] === '-' ? 'standard input' : args[0]}`);
   if (args[0] !== '-') return importFrom(context, await checkedFile(args[0]!), flags);
   // The file is read several times, so standard input is saved first.
@@ -71,8 +72,8 @@ async function importFile(context: Context, args: readonly string[], flags: Impo
 async function importFrom(context: Context, file: CheckedFile, flags: ImportFlags): Promise<void> {
   const { client, call } = context;
   if (flags.prune === true && file.prefix === undefined) {
-    const failure = new CommandError('--prune needs to know what the file is all of', Exit.BAD_ARGUMENTS);
-    failure.hint = 'write a line "prefix": "/app/", (or "", for the whole store) before "keys"';
+    const failure = new CommandError('--prune requires a "prefix" field in the file', Exit.BAD_ARGUMENTS);
+    failure.hint = 'add "prefix": "/app/" before "keys", or "prefix": "" for the entire store';
     throw failure;
   }
   const range = prefixRange(fromByteString(file.prefix ?? ''));
@@ -88,7 +89,9 @@ async function importFrom(context: Context, file: CheckedFile, flags: ImportFlag
       steps: () =>
         flags.prune === true ? changesBetween(file.entries(), present()) : lookedUp(context, file, revision),
       notes: () =>
-        toGrant.size === 0 ? [] : [`Leases to grant: ${toGrant.size}. Their keys expire unless they are renewed.`],
+        toGrant.size === 0
+          ? []
+          : [`Leases to grant: ${toGrant.size}. Their keys expire unless the leases are renewed.`],
       prepare: async () => {
         for (const [id, ttl] of toGrant) await client.leaseGrant(ttl, { id, ...call });
       },

@@ -21,9 +21,9 @@ export interface Token extends Place {
 const STRING_CHARACTERS_MAX = 256 * 1024 * 1024;
 
 const MISTAKES: readonly [RegExp, string][] = [
-  [/^\/[/*]|^#/, 'JSON has no comments: remove this one'],
-  [/^['`\u2018\u2019]/, 'strings stand between double quotes (")'],
-  [/^[\u201c\u201d\u201e\u00ab\u00bb]/, 'this is a typographic quote: replace it by "'],
+  [/^\/[/*]|^#/, 'comments are not allowed in JSON'],
+  [/^['`\u2018\u2019]/, 'strings must use double quotes (")'],
+  [/^[\u201c\u201d\u201e\u00ab\u00bb]/, 'replace this curly quote with a straight quote (")'],
 ];
 
 export class JsonTokens {
@@ -125,7 +125,7 @@ export class JsonTokens {
       const open = this.#text.indexOf('\n', this.#at + length) !== -1;
       length = this.#text.length - this.#at;
       if (open || length > STRING_CHARACTERS_MAX || !(await this.#load())) {
-        throw this.wrong(this.#place(), 'the string that begins here is not closed');
+        throw this.wrong(this.#place(), 'unterminated string');
       }
     }
   }
@@ -135,17 +135,17 @@ export class JsonTokens {
     try {
       const value = JSON.parse(raw) as string;
       if (!/\p{Surrogate}/u.test(value)) return value;
-      throw this.wrong(this.#place(), 'the string has half a character: \\ud800 to \\udfff go in pairs');
+      throw this.wrong(this.#place(), 'string contains an unpaired surrogate (\\ud800 to \\udfff)');
     } catch (error) {
       if (!(error instanceof SyntaxError)) throw error;
-      if (raw.includes('\n')) throw this.wrong(this.#place(), 'the string that begins here is not closed');
+      if (raw.includes('\n')) throw this.wrong(this.#place(), 'unterminated string');
       const wrong = /\p{Cc}|\\(?!["\\/bfnrt]|u[\dA-Fa-f]{4})/u.exec(raw.replace(/\\\\/g, '__'));
       const { line, column } = this.#place();
       const at = { line, column: column + (wrong?.index ?? 0) };
       const what =
         wrong?.[0] === '\\'
-          ? 'a backslash in a string is written \\\\'
-          : 'a control character in a string is written \\u00..';
+          ? 'backslashes in strings must be escaped as \\\\'
+          : 'control characters in strings must be escaped as \\u00XX';
       throw this.wrong(at, what);
     }
   }

@@ -34,10 +34,8 @@ export async function explained(
   }
   if (error.code !== 'Compacted') return error;
   const oldest = await oldestRevision(context, range, at);
-  const failure = new CommandError(
-    `revision ${at} has been compacted: the store remembers revision ${oldest} and later`,
-  );
-  failure.hint = 'older states are in snapshots only: restore one into a store of its own, and copy from there';
+  const failure = new CommandError(`revision ${at} has been compacted: the oldest available revision is ${oldest}`);
+  failure.hint = 'to recover older data, restore a snapshot to a separate cluster and copy the keys from there';
   return failure;
 }
 

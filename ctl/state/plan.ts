@@ -85,10 +85,12 @@ const sizeOf = ({ key, before, after }: Change): number =>
   key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0) + 256;
 
 async function agreed(context: Context, changes: number): Promise<boolean> {
-  const answer = await confirm(context.io, `Make ${changes === 1 ? 'this change' : 'these changes'}? [y/N] `);
+  const answer = await confirm(context.io, `Apply ${changes === 1 ? 'this change' : 'these changes'}? [y/N] `);
   if (answer !== undefined) return answer;
-  const failure = new CommandError('nothing was changed: standard input is no terminal on which to ask');
-  failure.hint = 'give --yes to make the changes, or --plan to see them alone';
+  const failure = new CommandError(
+    'cannot ask for confirmation because standard input is not a terminal: nothing was changed',
+  );
+  failure.hint = 'use --yes to apply the changes, or --plan to preview them';
   throw failure;
 }
 
@@ -123,7 +125,7 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
   bar.end();
   const { created, changed, deleted, unchanged } = totals;
   const more = created + changed + deleted - shown;
-  if (more > 0) context.print(`... and ${plural(more, 'more change')}; --all shows them`);
+  if (more > 0) context.print(`... and ${plural(more, 'more change')} (use --all to show everything)`);
   if (shown > 0) context.print('');
   context.print(`${created} to create, ${changed} to change, ${deleted} to delete, ${unchanged} unchanged`);
   for (const note of plan.notes?.() ?? []) context.print(note);
@@ -147,20 +149,20 @@ export async function writeChanges(context: Context, steps: Steps, writer: Chang
     await writer.finish();
   } catch (error) {
     bar.end();
-    context.warn(`stopped after ${writer.written} of ${total} changes; run the command again to make the others`);
+    context.warn(`stopped after ${writer.written} of ${total} changes; run the command again to apply the rest`);
     throw error;
   }
   bar.end();
   context.print(`Changed ${plural(writer.written, 'key')} in ${plural(writer.transactions, 'transaction')}.`);
   if (writer.leaseEnded > 0) {
-    context.warn(`${plural(writer.leaseEnded, 'key')} left out: their leases have ended since the plan was made`);
+    context.warn(`skipped ${plural(writer.leaseEnded, 'key')} whose lease expired after the plan was computed`);
   }
   if (writer.overtaken === 0) return;
-  for (const key of writer.overtakenKeys) context.warn(`left alone: ${shownKey(key)}`);
-  const others = writer.whole ? `, so ${writer.written} of ${total} changes were made` : '';
+  for (const key of writer.overtakenKeys) context.warn(`skipped: ${shownKey(key)}`);
+  const others = writer.whole ? `, so ${writer.written} of ${total} changes were applied` : '';
   const failure = new CommandError(
-    `${plural(writer.overtaken, 'key')} changed since the plan was made and ${writer.overtaken === 1 ? 'was' : 'were'} left alone${others}`,
+    `${plural(writer.overtaken, 'key')} changed after the plan was computed and ${writer.overtaken === 1 ? 'was' : 'were'} skipped${others}`,
   );
-  failure.hint = 'run the command again to see what is different now';
+  failure.hint = 'run the command again to see an updated plan';
   throw failure;
 }

@@ -27,26 +27,26 @@ interface RestoreFlags extends PlanFlags {
 export function addRestoreCommand(program: Command, context: Context): void {
   takesBytes(program.command('restore [args...]'), { args: [0, 1], options: ['prefix'] })
     .usage('--at <time> (<key> | --prefix <prefix>) [options]')
-    .description('Resets a key or a prefix to an older revision or time')
-    .option('--at <time>', 'restore the state at a time: "yesterday 18:00", "2h ago"')
+    .description('Restores a key or prefix to an earlier revision or time')
+    .option('--at <time>', 'time to restore to, such as "yesterday 18:00" or "2h ago"')
     .option('--prefix <prefix>', 'restore all keys with this prefix')
-    .option('--rev <n>', 'revision to restore: the last one before the mistake', integer('rev'), 0)
-    .option('--plan', 'show the changes and make none; exit code 2 if there are any')
-    .option('--dry-run', 'the same, with exit code 0')
-    .option('--yes', 'make the changes without asking')
-    .option('--all', 'show all changes, not only the first 50')
-    .option('--without-lease', 'also restore keys whose lease has ended, as keys that never expire')
-    .option('--max-txn-ops <n>', 'limit on the operations in a transaction', integer('max-txn-ops'), 128)
+    .option('--rev <n>', 'revision to restore to (the last known good revision)', integer('rev'), 0)
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--dry-run', 'like --plan, but exit with code 0')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--all', 'show all changes instead of the first 50')
+    .option('--without-lease', 'restore keys whose leases have expired as permanent keys')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .addHelpText(
       'after',
       `
-Shows the planned changes first, and asks. Keys that another client
-changes in the meantime are left alone (exit code 1).
-Revisions that have been compacted cannot be restored.
+Shows the planned changes and asks for confirmation. Keys that another client
+changes in the meantime are skipped (exit code 1). Compacted revisions cannot be
+restored.
 ${AT_HELP}
 
 Examples:
-  $ rosterctl history /app/port                  # which revision was right?
+  $ rosterctl history /app/port                  # find the revision
   $ rosterctl restore --prefix /app/ --at "yesterday 18:00"
   $ rosterctl restore /app/port --rev 1234 --yes`,
     )
@@ -58,10 +58,10 @@ async function restore(context: Context, args: readonly string[], flags: Restore
   const range = rangeOf(args, flags.prefix);
   if (flags.at === undefined && flags.rev < 1) {
     const failure = new CommandError(
-      'restore needs --at, or --rev: a revision of the store, 1 or more',
+      'restore requires --at, or --rev with a revision of 1 or higher',
       Exit.BAD_ARGUMENTS,
     );
-    failure.hint = 'rosterctl history shows who changed what when, and the revisions';
+    failure.hint = 'run rosterctl history to find a time or revision';
     throw failure;
   }
   const wantedRevision = await revisionFor(context, flags.at, flags.rev);
@@ -74,7 +74,7 @@ async function restore(context: Context, args: readonly string[], flags: Restore
     throw await explained(context, range, error, wantedRevision, revision);
   });
   if (flags.prefix === undefined && now.count + then.count === 0) {
-    context.warn(`there is no key ${shownKey(range.key)}, now or then; --prefix restores the keys that begin with it`);
+    context.warn(`key ${shownKey(range.key)} does not exist at either revision; to restore a prefix, use --prefix`);
   }
   const live = new Set((await client.leases(call)).leases.map(({ ID }) => ID));
   let ended = 0;
@@ -84,7 +84,7 @@ async function restore(context: Context, args: readonly string[], flags: Restore
       ended++;
       return { key, value, lease: 0n, untouched: flags.withoutLease !== true };
     });
-  context.print(`From revision ${revision} back to ${wantedRevision}:\n`);
+  context.print(`Changes to restore revision ${wantedRevision} (current revision: ${revision}):\n`);
   await carryOut(
     context,
     {
@@ -108,12 +108,15 @@ function rangeOf(args: readonly string[], prefix: string | undefined): KeyRange 
   if (prefix === undefined && args.length === 1 && args[0] !== '') {
     return { key: textToByteString(args[0]!), range_end: '' };
   }
-  throw new CommandError('restore needs one key, or --prefix (--prefix "" is the whole store)', Exit.BAD_ARGUMENTS);
+  throw new CommandError(
+    'restore requires one key or --prefix (use --prefix "" for the entire store)',
+    Exit.BAD_ARGUMENTS,
+  );
 }
 
 function endedNote(count: number, restored: boolean): string {
-  const keys = count === 1 ? '1 key had a lease that has' : `${count} keys had leases that have`;
+  const keys = count === 1 ? '1 key whose lease has expired' : `${count} keys whose leases have expired`;
   return restored
-    ? `${keys} ended since. Restored without a lease, never to expire.`
-    : `${keys} ended since. Left as is; --without-lease restores what was there.`;
+    ? `Restoring ${keys}. Keys restored without a lease never expire.`
+    : `Skipping ${keys}. Use --without-lease to restore such keys.`;
 }

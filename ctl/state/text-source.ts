@@ -69,6 +69,6 @@ function* strictUtf8(bytes: Buffer): Generator<string, void> {
     const byte = Buffer.byteLength(text.slice(0, at));
     if (bytes[byte] === 0xef && bytes[byte + 1] === 0xbf && bytes[byte + 2] === 0xbd) continue;
     yield text.slice(0, at);
-    throw new NoText(`byte 0x${bytes[byte]!.toString(16)} is not UTF-8`);
+    throw new NoText(`byte 0x${bytes[byte]!.toString(16)} is not valid UTF-8`);
   }
 }

@@ -74,7 +74,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(await apply(path, '--prune')).toMatchObject({
       code: 1,
       stdout: '',
-      stderr: expect.stringContaining('has no files: nothing was deleted'),
+      stderr: expect.stringContaining('contains no files: nothing was deleted'),
     });
     expect(await state()).toEqual({ '/config/web/port': '8080' });
     expect((await apply(path, '--prune', '--force')).code).toBe(0);
@@ -92,21 +92,21 @@ describe.each(stores)('apply on %s', (_name, start) => {
     await client.put('/config/web/edited', 'by hand');
     for (const name of ['old', 'edited', 'same']) await rm(join(path, name));
 
-    expect((await apply(path)).stdout).toContain('No longer in the folder: 3 keys;');
+    expect((await apply(path)).stdout).toContain('No longer in the directory: 3 keys.');
     expect(Object.keys(await state())).toHaveLength(6);
 
     const refused = await apply(path, '--prune');
     expect(refused).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('nothing was changed, because of 1 conflict'),
+      stderr: expect.stringContaining('found 1 conflict: nothing was changed'),
     });
     expect(refused.stdout).toContain(
-      '1 conflict:\n- /config/web/edited  "by hand"\n    was changed since the last apply\n',
+      '1 conflict:\n- /config/web/edited  "by hand"\n    modified since the last apply\n',
     );
     expect(Object.keys(await state())).toHaveLength(6);
 
     const pruned = await apply(path, '--prune', '--force');
-    expect(pruned.stdout).toContain('Kept, because apply has not written them: 1 key\n');
+    expect(pruned.stdout).toContain('Keeping 1 key that apply did not write.\n');
     expect(await state()).toEqual({
       '/config/web/inner/key': '1',
       '/config/web/same': 'was there before',
@@ -118,7 +118,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
   it("does not overwrite a colleague's changes, and accepts them once they are in the folder", async () => {
     await client.put('/config/web/theirs', 'a');
     const path = await folder({ port: '1', gone: '1', theirs: 'b' });
-    expect((await apply(path)).stdout).toContain('has another value, which apply did not write');
+    expect((await apply(path)).stdout).toContain('already exists with a value that apply did not write');
     await writeFile(join(path, 'theirs'), 'a');
     expect((await apply(path)).code).toBe(0);
 
@@ -127,9 +127,12 @@ describe.each(stores)('apply on %s', (_name, start) => {
     await write(path, { port: '3', new: '1' });
     const before = await state();
     const refused = await apply(path);
-    expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('because of 2 conflicts\nhint: ') });
-    expect(refused.stdout).toContain('+ /config/web/gone  "1"\n    was deleted since the last apply\n');
-    expect(refused.stdout).toContain('~ /config/web/port\n    "2" -> "3"\n    was changed since the last apply\n');
+    expect(refused).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('found 2 conflicts: nothing was changed\nhint: '),
+    });
+    expect(refused.stdout).toContain('+ /config/web/gone  "1"\n    deleted since the last apply\n');
+    expect(refused.stdout).toContain('~ /config/web/port\n    "2" -> "3"\n    modified since the last apply\n');
     expect(await state()).toEqual(before);
     expect((await apply(path, '--plan')).code).toBe(2);
 
@@ -206,7 +209,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     const files = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`k${i}`, `${i}`]));
     const path = await folder(files);
     const { stdout } = await apply(path);
-    expect(stdout).toContain('The changes do not fit into one transaction: meanwhile, readers can see a part of them.');
+    expect(stdout).toContain('The changes do not fit in one transaction, so clients may briefly see a partial update.');
     expect(stdout).toMatch(/\nChanged 300 keys in 5 transactions\.\n$/);
     expect(Object.keys(await state())).toHaveLength(300);
     expect((await apply(path)).stdout).toContain('Nothing to change.');
@@ -234,20 +237,21 @@ describe.each(stores)('apply on %s', (_name, start) => {
     await symlink(join(outside, 'secret'), join(path, 'leak'));
     expect(await error()).toEqual({
       code: 1,
-      stderr: 'Error: DIR/leak links to OUTSIDE/secret, outside of the folder; --outside-links allows that\n',
+      stderr:
+        'Error: DIR/leak links to OUTSIDE/secret, which is outside the directory; use --outside-links to allow this\n',
     });
     expect((await apply(path, '--outside-links')).code).toBe(0);
     await rm(join(path, 'leak'));
     await symlink('.', join(path, 'loop'));
-    expect((await error()).stderr).toBe('Error: DIR/loop is a link to a folder above it\n');
+    expect((await error()).stderr).toBe('Error: DIR/loop is a symbolic link to one of its parent directories\n');
     await rm(join(path, 'loop'));
     await write(path, { 'a/b': '1', 'a.yaml': 'b: 2' });
-    expect((await error('--flatten')).stderr).toContain('DIR/a/b and DIR/a.yaml both have the key a/b');
+    expect((await error('--flatten')).stderr).toContain('DIR/a/b and DIR/a.yaml both map to the key a/b');
     await writeFile(join(path, 'a.yaml'), 'b: [');
     expect((await error('--flatten')).stderr).toMatch(/^Error: DIR\/a\.yaml: /);
     expect((await apply(join(path, 'none'))).stderr).toContain('no such file or directory');
-    expect((await apply(join(path, 'port'))).stderr).toContain('is not a folder');
-    expect((await apply(path, '--prefix', '/roster/')).stderr).toContain("keys below /roster/ are Roster's own");
+    expect((await apply(join(path, 'port'))).stderr).toContain('is not a directory');
+    expect((await apply(path, '--prefix', '/roster/')).stderr).toContain('keys under /roster/ are reserved for Roster');
   });
 });
 

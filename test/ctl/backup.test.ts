@@ -111,7 +111,7 @@ describe.each(stores)('backup of %s', (name, start) => {
       expect(await backup([path])).toEqual({
         code: 1,
         stdout: '',
-        stderr: `Error: the backup folder ${path} is in use by this process\n`,
+        stderr: `Error: the backup directory ${path} is in use by this process\n`,
       });
     } finally {
       end.abort();
@@ -196,7 +196,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     const saved = (await backupFiles(path, 'snapshot'))[0]!.timeMs;
     await expect.poll(() => Date.now()).toBeGreaterThan(saved);
     const second = await run(async () => (await snapshots()) === 2);
-    expect(second.stderr).toMatch(/^changes of the revisions \d+ to \d+ were compacted before they could be archived/);
+    expect(second.stderr).toMatch(/^revisions \d+ to \d+ were compacted before they could be archived/);
     expect((await restored(path)).pairs).toEqual({ '/c': '3' });
     const { stderr } = await rosterctl([
       'snapshot',
@@ -213,8 +213,8 @@ describe.each(stores)('backup of %s', (name, start) => {
 
   it('refuses what it cannot do', async () => {
     const error = async (...args: string[]) => (await backup(args)).stderr;
-    expect(await error()).toContain('backup needs one folder');
-    expect(await error('/tmp', '--archive')).toContain('give --every, too');
+    expect(await error()).toContain('backup requires exactly one directory');
+    expect(await error('/tmp', '--archive')).toContain('--archive requires --every');
     expect(await error('/tmp', '--every', 'often')).toContain('invalid argument "often" for "--every" flag');
     expect(await error('/dev/null/x')).toContain('cannot use /dev/null/x: ');
     const empty = await folder();

@@ -49,8 +49,8 @@ describe('doctor --before-upgrade', () => {
   it('tells of a healthy cluster what runs there, when it was saved, and the way back', () => {
     expect(judged(3)).toEqual([
       'note: the last snapshot was saved 2 h ago',
-      'note: the members run Roster 0.2.0, and use the features of 0.2.0',
-      'note: the way back leads to 0.2.0, one member after the other, with the same data',
+      'note: the cluster is running Roster 0.2.0 with the 0.2.0 feature set',
+      'note: you can downgrade to 0.2.0 one member at a time and keep your data',
     ]);
   });
 
@@ -59,47 +59,47 @@ describe('doctor --before-upgrade', () => {
       'a member that is down',
       3,
       { status: undefined as never },
-      ['wrong: m3 cannot serve, so no majority is left while another member restarts'],
+      ['wrong: restarting another member would lose quorum (unavailable: m3)'],
     ],
     [
       'a member that has not caught up',
       3,
       { status: status(3, { raftAppliedIndex: 3_999 }) },
-      ['wrong: m3 cannot serve, so no majority is left while another member restarts'],
+      ['wrong: restarting another member would lose quorum (unavailable: m3)'],
     ],
     ['one of five that is down, which leaves a majority', 5, { status: undefined as never }, []],
-    ['a cluster of two', 2, {}, ['warning: a cluster of 2 accepts no writes while a member restarts']],
+    ['a cluster of two', 2, {}, ['warning: a 2-member cluster cannot accept writes while a member restarts']],
     [
       'a member without a connection to another one',
       3,
       { reserves: { ...reserves, connected: new Set(['1']) } },
-      ['wrong: m3 has no connection to m2'],
+      ['wrong: m3 is not connected to m2'],
     ],
     [
       'a disk without room for a second database',
       3,
       { reserves: { ...reserves, diskFreeBytes: 500_000 } },
-      ['wrong: m3:1 has 500 kB free on its disk, less than its database of 1.0 MB'],
+      ['wrong: m3:1 has 500 kB of free disk space, less than its 1.0 MB database'],
     ],
   ])('judges %s', (_, size, changed, expected) => {
     expect(serious(judged(size, changed))).toEqual(expected);
   });
 
   it.each([
-    [undefined, 'it is unknown when a snapshot was saved'],
-    [0, 'no snapshot was saved since the members started'],
+    [undefined, 'cannot determine when the last snapshot was saved'],
+    [0, 'no snapshot has been saved since the members started'],
     [NOW_MS - 25 * HOUR_MS, 'the last snapshot was saved 25 h ago'],
   ])('asks for a snapshot when the last one was at %s', (snapshotAtMs, text) => {
     const one = examined(1, { reserves: { ...reserves, snapshotAtMs } });
     const notes = beforeUpgrade({ members: members(1), examined: [one], given: [] }, NOW_MS);
-    const remedy = 'Save one: rosterctl snapshot save FILE.';
+    const remedy = 'Run rosterctl snapshot save FILE.';
     expect(notes).toContainEqual({ severity: 'warning', text, remedy });
   });
 
   it('names the oldest release as the way back, and leaves that of etcd to etcd', () => {
     const old = status(3, { roster: undefined as never });
     const mixed = judged(3, { release: 'Roster 0.1.0', status: old });
-    expect(mixed).toContain('note: the way back leads to 0.1.0, one member after the other, with the same data');
+    expect(mixed).toContain('note: you can downgrade to 0.1.0 one member at a time and keep your data');
     const etcd = examined(1, { release: undefined, status: old });
     expect(beforeUpgrade({ members: members(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text).toContain('etcd');
   });

@@ -145,7 +145,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(changes.map(({ type }: { type: string }) => type)).toEqual(['PUT', 'PUT', 'DELETE', 'PUT', 'DELETE']);
     const never = await ctl('history /never');
     expect({ code: never.code, stdout: never.stdout }).toEqual({ code: 0, stdout: '' });
-    expect(never.stderr).toContain('no change of "/never" is remembered');
+    expect(never.stderr).toContain('no history found for "/never"');
   });
 
   it('watch --resume first prints the keys that changed in compacted revisions and still exist', async () => {
@@ -171,7 +171,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
       new RegExp(`^missed revisions ${from + 1} to ${from + 4}: compacted .* 1 changed in them and still exist`),
     );
     const before = await ctl('history /w/a');
-    expect(before.stderr).toContain(`revisions before ${from + 4} are compacted`);
+    expect(before.stderr).toContain(`revisions before ${from + 4} have been compacted`);
   });
 
   it('top --count 1 prints the state of the endpoints once', async () => {

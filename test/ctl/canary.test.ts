@@ -49,7 +49,9 @@ describe.each(stores)('a canary on %s', (_name, start) => {
   it('runs on as many programs as wanted, then on all, and the keys change only then', async () => {
     const before = await client.etcd.getPrefix(P);
     const { stdout } = await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '25%');
-    expect(stdout).toMatch(/for 2 of 8 programs \(web-\d, web-\d\)\. The others stay on release 1\.\n {2}for everyone/);
+    expect(stdout).toMatch(
+      /on 2 of 8 instances \(web-\d, web-\d\)\.\nOther instances stay on release 1\.\n {2}To promote/,
+    );
     const { kvs } = await client.etcd.getPrefix(P);
     expect(kvs).toEqual(before.kvs);
     await settled();
@@ -73,7 +75,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     await publish(`${P}@2`, '--canary', 'zone=a');
     await settled();
     expect(pools()).toMatchObject({ 'web-0': 20, 'web-1': 20, 'web-2': 20, 'web-3': 10, 'web-7': 10 });
-    expect((await publish(`${P}@2`)).stdout).toContain('Release 2 of /config/web/: for everyone.');
+    expect((await publish(`${P}@2`)).stdout).toContain('Published release 2 of /config/web/ to all instances.');
     await settled();
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
     expect(await client.get(`${P}pool`)).toBe('20');
@@ -84,15 +86,17 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     await expect
       .poll(async () => (await run('config', 'status', P)).stdout, { timeout: 60_000 })
       .toMatch(
-        /^Release 1: 7 of 7 run it\.\nRelease 2: 0 of 1 run it \(a trial\)\.\n {2}web-7 runs 1, because it refuses 2: .*pool/,
+        /^Release 1: running on 7\/7 instances\.\nRelease 2 \(canary\): running on 0\/1 instances\.\n {2}web-7 is running release 1 because it rejected release 2: .*pool/,
       );
     expect(pools()['web-7']).toBe(10);
-    expect((await publish(`${P}@1`)).stdout).toBe('The trial of release 2 has ended: everyone runs release 1.\n');
+    expect((await publish(`${P}@1`)).stdout).toBe(
+      'Aborted the canary for release 2. Release 1 is active for all instances.\n',
+    );
     await settled();
     const history = JSON.parse((await run('history', P, '-w', 'json')).stdout);
     expect(history.releases[0]).toMatchObject({ release: 2, only: '1 of 8, ended' });
     // The number is not used again.
-    expect((await publish(P, 'pool=12', '-m', 'Less')).stdout).toContain('Release 3 of /config/web/');
+    expect((await publish(P, 'pool=12', '-m', 'Less')).stdout).toContain('Published release 3 of /config/web/');
   });
 
   it('history names who published a release, not who ended its trial', async () => {
@@ -107,7 +111,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     const good = await publish(P, 'pool=20', '-m', 'good', ...trial);
     expect(good).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('Release 2 of /config/web/: for everyone.'),
+      stdout: expect.stringContaining('Published release 2 of /config/web/ to all instances.'),
     });
     await settled();
     const bad = await publish(P, 'pool=99', '-m', 'bad', ...trial);
@@ -118,7 +122,10 @@ describe.each(stores)('a canary on %s', (_name, start) => {
 
   it('--everyone-after is an alias of --promote-after', async () => {
     const promoted = await publish(P, 'pool=20', '-m', 'good', '--canary', '2', '--everyone-after', '4s');
-    expect(promoted).toMatchObject({ code: 0, stdout: expect.stringContaining('Published release 2 of /config/web/') });
+    expect(promoted).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('Published release 2 of /config/web/ to all instances.'),
+    });
     await settled();
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
   });
@@ -150,7 +157,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect(await apply({ port: '8080', pool: '10', zone: 'a' })).toMatchObject({ code: 0 });
     await settled();
     const tried = await apply({ port: '8080', pool: '20', mode: 'fast' }, '--canary', 'instance=web-1');
-    expect(tried).toMatchObject({ code: 0, stdout: expect.stringContaining('for 1 of 8 programs (web-1)') });
+    expect(tried).toMatchObject({ code: 0, stdout: expect.stringContaining('on 1 of 8 instances (web-1)') });
     await settled();
     expect(pools()).toMatchObject({ 'web-1': 20, 'web-2': 10 });
     await publish(`${P}@3`);
@@ -162,7 +169,10 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     const { kvs } = await client.etcd.getPrefix(P);
     expect(kvs.map(({ key }) => key)).toEqual([`${P}pool`, `${P}port`]);
     const unexplained = await run('apply', '.', '--prefix', P, '--canary', '1');
-    expect(unexplained).toMatchObject({ code: 1, stderr: expect.stringContaining('needs a reason: -m') });
+    expect(unexplained).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('requires a release message; add -m'),
+    });
   });
 
   it('a program starts with a release while the keys are broken for it, and tells it', async () => {
@@ -175,13 +185,15 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     let late = await start();
     expect(late.value.pool).toBe(20);
     expect(late.problem?.message).toContain('/config/web/pool');
-    await expect.poll(told, { timeout: 60_000 }).toContain('late runs 2, but refuses the keys as they are: ');
+    await expect
+      .poll(told, { timeout: 60_000 })
+      .toContain('late is running release 2 but rejected the current values: ');
     late.close();
     // The newest release is broken itself.
     await publish(P, 'pool=80', '-m', 'Too many');
     late = await start();
     expect(late.value.pool).toBe(20);
-    await expect.poll(told, { timeout: 60_000 }).toContain('late runs 2, because it refuses 3: ');
+    await expect.poll(told, { timeout: 60_000 }).toContain('late is running release 2 because it rejected release 3: ');
     await publish(P, 'pool=30', '-m', 'Fewer');
     await expect.poll(() => late.value.pool).toBe(30);
     await settled();
@@ -191,8 +203,8 @@ describe.each(stores)('a canary on %s', (_name, start) => {
   it('says when nobody would try it, and where there are releases', async () => {
     expect(await publish(P, 'pool=20', '-m', 'x', '--canary', 'zone=c')).toMatchObject({
       code: 3,
-      stderr: expect.stringContaining('none of 8 instances has zone=c'),
+      stderr: expect.stringContaining('no instance matches zone=c (8 subscribed)'),
     });
-    expect((await run('config', 'status', '/config/none/')).stderr).toContain('these have some: /config/web/');
+    expect((await run('config', 'status', '/config/none/')).stderr).toContain('prefixes with releases: /config/web/');
   });
 });

@@ -52,7 +52,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
         '    "80" -> "8080"',
         '+ text  "one\\ntwo\\n"',
         '',
-        '1 added, 1 changed, 1 removed, 1 equal',
+        '1 added, 1 changed, 1 removed, 1 unchanged',
         '',
       ].join('\n'),
       stderr: '',
@@ -91,7 +91,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     await client.put('/r/a', '2');
     const header = (from: string, to: string) => `--- /r/${from}\n+++ /r/${to}\n\n`;
     expect((await ctl('diff', '/r/', '--rev1', `${first}`)).stdout).toBe(
-      `${header(` at revision ${first}`, '')}+ /r/a  "2"\n\n1 added, 0 changed, 0 removed, 0 equal\n`,
+      `${header(` at revision ${first}`, '')}+ /r/a  "2"\n\n1 added, 0 changed, 0 removed, 0 unchanged\n`,
     );
     expect((await ctl('diff', '/r/', '--rev1', `${first}`, '--rev2', `${second}`)).stdout).toContain(
       `${header(` at revision ${first}`, ` at revision ${second}`)}+ /r/a  "1"\n`,
@@ -106,7 +106,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     const path = await folder({ host: 'db1', port: '81', debug: '1' });
     expect(await ctl('diff', '--dir', path, '/config/prod/')).toEqual({
       code: 1,
-      stdout: `--- /config/prod/\n+++ ${path}\n\n~ port\n    "80" -> "81"\n\n0 added, 1 changed, 0 removed, 2 equal\n`,
+      stdout: `--- /config/prod/\n+++ ${path}\n\n~ port\n    "80" -> "81"\n\n0 added, 1 changed, 0 removed, 2 unchanged\n`,
       stderr: '',
     });
   });

@@ -84,32 +84,29 @@ describe('the export format', () => {
   it('reports line and column of a mistake', async () => {
     const keys = (lines: string) => `{ "keys": {\n${lines}\n} }`;
     const wrong: [string | Uint8Array, string][] = [
-      ['', 'line 1, column 1: an export begins with {; found the end of the file'],
-      ['{}', 'line 1, column 1: there is no field "keys"'],
-      ['{ "/a": "1" }', 'line 1, column 3: unknown field "/a": keys stand within "keys": { }'],
-      [keys('"/a": "1", // port'), 'line 2, column 12: JSON has no comments: remove this one'],
-      [keys('# port\n"/a": "1"'), 'line 2, column 1: JSON has no comments: remove this one'],
-      [keys('"/a": "1",'), 'line 3, column 1: no comma may stand before }: remove it'],
+      ['', 'line 1, column 1: expected { at the start of the file; found the end of the file'],
+      ['{}', 'line 1, column 1: missing field "keys"'],
+      ['{ "/a": "1" }', 'line 1, column 3: unknown field "/a"; keys belong inside "keys": { }'],
+      [keys('"/a": "1", // port'), 'line 2, column 12: comments are not allowed in JSON'],
+      [keys('# port\n"/a": "1"'), 'line 2, column 1: comments are not allowed in JSON'],
+      [keys('"/a": "1",'), 'line 3, column 1: trailing comma before } is not allowed'],
       [keys('"/a": "1"\n"/b": "2"'), 'line 3, column 1: expected , or }, found "/b"'],
-      [keys('"/a": 8080'), 'line 2, column 7: a value is a string: write "8080"'],
-      [keys('"/a": \'1\''), 'line 2, column 7: strings stand between double quotes (")'],
-      [keys('“/a”: "1"'), 'line 2, column 1: this is a typographic quote: replace it by "'],
-      [keys('"/a": "1,\n"/b": "2"'), 'line 2, column 7: the string that begins here is not closed'],
-      [keys('"/a": "C:\\dir"'), 'line 2, column 10: a backslash in a string is written \\\\'],
-      [keys('"/a": "x\ty"'), 'line 2, column 9: a control character in a string is written \\u00..'],
-      [keys('"/a": "1",\n"/b": "2",\n"/a": "3"'), 'line 4, column 1: this key is there twice, first in line 2'],
-      [keys('"/a": { "base64": "x" }'), 'line 2, column 19: this is not base64'],
-      [keys('"/a": { "value": "x", "lease": "1f" }'), 'line 2, column 7: "lease" and "ttl" go together'],
-      [
-        `{ "prefix": "/a/", ${keys('"/b": "1"').slice(1)}`,
-        'line 2, column 1: this key does not begin with the "prefix"',
-      ],
+      [keys('"/a": 8080'), 'line 2, column 7: values must be strings; use "8080"'],
+      [keys('"/a": \'1\''), 'line 2, column 7: strings must use double quotes (")'],
+      [keys('“/a”: "1"'), 'line 2, column 1: replace this curly quote with a straight quote (")'],
+      [keys('"/a": "1,\n"/b": "2"'), 'line 2, column 7: unterminated string'],
+      [keys('"/a": "C:\\dir"'), 'line 2, column 10: backslashes in strings must be escaped as \\\\'],
+      [keys('"/a": "x\ty"'), 'line 2, column 9: control characters in strings must be escaped as \\u00XX'],
+      [keys('"/a": "1",\n"/b": "2",\n"/a": "3"'), 'line 4, column 1: duplicate key (first defined on line 2)'],
+      [keys('"/a": { "base64": "x" }'), 'line 2, column 19: invalid base64'],
+      [keys('"/a": { "value": "x", "lease": "1f" }'), 'line 2, column 7: "lease" and "ttl" must be set together'],
+      [`{ "prefix": "/a/", ${keys('"/b": "1"').slice(1)}`, 'line 2, column 1: key does not start with the "prefix"'],
       [
         Buffer.from(keys('"/a": "1",\n"/b": "M\xfcller"'), 'latin1'),
-        'line 3, column 9: byte 0xfc is not UTF-8: save the',
+        'line 3, column 9: byte 0xfc is not valid UTF-8: save the',
       ],
-      [`${keys('"/a": "1"')}\n}`, 'line 4, column 1: nothing may follow the last }; found }'],
-      ['{ "rosterExport": 2, "keys": {} }', 'line 1, column 19: this rosterctl reads version 1 of the format, not 2'],
+      [`${keys('"/a": "1"')}\n}`, 'line 4, column 1: expected the file to end after the closing }; found }'],
+      ['{ "rosterExport": 2, "keys": {} }', 'line 1, column 19: unsupported format version 2; expected 1'],
     ];
     for (const [text, message] of wrong) {
       await expect(entriesOf(text), message).rejects.toThrow(`keys.json, ${message}`);
@@ -204,7 +201,7 @@ describe.each(stores)('export and import on %s', (_name, start) => {
     const { ID: lease } = await client.leaseGrant(600);
     await client.put('/l/1', 'up', { lease });
     expect((await ctl('export --prefix /l/')).stderr).toContain(
-      'keys with a lease: 1. Imported from this file they never',
+      'exported 1 leased key without leases; imported keys will never',
     );
     const { stdout } = await ctl('export --prefix /l/ --leases');
     const id = lease.toString(16);
@@ -221,10 +218,10 @@ describe.each(stores)('export and import on %s', (_name, start) => {
     await writeFile(path, '{"keys":{"/a":"1"}}');
     expect(await ctl(`import ${path} --prune --yes`)).toMatchObject({
       code: 128,
-      stderr: expect.stringContaining('--prune needs to know what the file is all of\nhint: write a line "prefix"'),
+      stderr: expect.stringContaining('--prune requires a "prefix" field in the file\nhint: add "prefix"'),
     });
     expect((await ctl(`import ${folder}/none`)).stderr).toContain(`cannot read ${folder}/none: ENOENT`);
-    expect((await ctl('import')).stderr).toContain('import needs one file, or - for standard input');
+    expect((await ctl('import')).stderr).toContain('import requires exactly one file, or - for standard input');
     expect((await ctl('export /a')).code).toBe(128);
   });
 });

@@ -56,7 +56,7 @@ describe('doctor', () => {
       'an endpoint that does not answer',
       [{ endpoint: 'a:1', alarms: [], problem: otherError(GrpcStatus.UNAVAILABLE, 'a:1: connect ECONNREFUSED') }],
       'wrong',
-      /^a:1 does not answer: connect ECONNREFUSED Nothing listens there/,
+      /^a:1 is unreachable: connect ECONNREFUSED Nothing listens there/,
     ],
     [
       'a TLS error',
@@ -64,7 +64,7 @@ describe('doctor', () => {
       'wrong',
       /self-signed certificate Check --cacert, --cert and --key/,
     ],
-    ['no leader', [examined({ status: status({ leader: 0n }) })], 'wrong', /^a:1 knows no leader.*majority/],
+    ['no leader', [examined({ status: status({ leader: 0n }) })], 'wrong', /^a:1 has no leader.*majority/],
     [
       'members with different leaders',
       [examined(), examined({ endpoint: 'b:1', status: status({ leader: 2n }, 2n) })],
@@ -87,32 +87,32 @@ describe('doctor', () => {
       'the alarm NOSPACE',
       [examined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.NOSPACE }] })],
       'wrong',
-      /^member m1 \(1\) is out of space.*Compact/,
+      /^member m1 \(1\) is out of space.*rosterctl compaction/,
     ],
     [
       'the alarm CORRUPT',
       [examined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.CORRUPT }] })],
       'wrong',
-      /has different data than the others/,
+      /has inconsistent data/,
     ],
-    ['a slow read', [examined({ readMs: 101 })], 'warning', /^a read through a:1 takes 101 ms/],
+    ['a slow read', [examined({ readMs: 101 })], 'warning', /^reads from a:1 take 101 ms/],
     [
       'a read that fails',
       [examined({ readProblem: rosterError('Timeout') })],
       'wrong',
-      /^a:1 cannot read: etcdserver: request timed out The cluster did not agree/,
+      /^a:1 cannot serve reads: etcdserver: request timed out The cluster did not agree/,
     ],
     [
       'a quota that is nearly used up',
       [examined({ status: status({ dbSizeInUse: 800_001 }) })],
       'warning',
-      /^a:1 uses 80 % of its quota of 1\.0 MB/,
+      /^a:1 is using 80% of its 1\.0 MB quota/,
     ],
     [
       'much unused space in the database',
       [examined({ status: status({ dbSize: 400_000_000, dbSizeQuota: 0 }) })],
       'warning',
-      /^of the 400 MB of the database at a:1 only 900 B are in use.*defrag/,
+      /^the database at a:1 is using only 900 B of 400 MB allocated.*defrag/,
     ],
     [
       'members of different versions',
@@ -133,7 +133,7 @@ describe('doctor', () => {
       'a downgrade',
       [examined({ status: status({ downgradeInfo: { enabled: true, targetVersion: '3.6' } }) })],
       'warning',
-      /^a downgrade to 3\.6 is under way/,
+      /^a downgrade to 3\.6 is in progress/,
     ],
     [
       'a learner that lags behind',
@@ -142,25 +142,25 @@ describe('doctor', () => {
         examined({ endpoint: 'b:1', status: status({ isLearner: true }, 2n) }),
       ],
       'warning',
-      /^b:1 is a learner, 4900 entries behind/,
+      /^b:1 is a learner and is 4900 entries behind/,
     ],
     [
       'a learner that is ready',
       [examined({ status: status({ isLearner: true }, 0xabn) })],
       'warning',
-      /rosterctl member promote ab lets it vote/,
+      /Promote it to a voter: rosterctl member promote ab$/,
     ],
     [
       'a clock that differs',
       [examined({ clockSkewMs: -61_000 })],
       'warning',
-      /^the clock of a:1 is 61 s behind the one here/,
+      /^the clock on a:1 is 61 s behind the local clock/,
     ],
     [
       'entries that wait to be applied',
       [examined({ status: status({ raftIndex: 2_101 }) })],
       'warning',
-      /^a:1 has 2001 entries yet to apply/,
+      /^a:1 has a backlog of 2001 unapplied entries/,
     ],
     [
       'an error that a member reports itself',
@@ -178,7 +178,7 @@ describe('doctor', () => {
 
   it('reports members that were never started, and an even number of voters', () => {
     const [unstarted, even] = find([examined()], [member(), member({ ID: 2n, name: '' })]);
-    expect(unstarted!.text).toBe('member 2 was added and has never been started');
+    expect(unstarted!.text).toBe('member 2 was added but never started');
     expect(even!.text).toMatch(/^2 voting members/);
   });
 
@@ -216,12 +216,14 @@ describe('doctor', () => {
         certificate: { fromMs: 0, toMs: 90 * day, nowMs: days * day },
       });
     expect(at(60)).toEqual([]);
-    expect(at(80)).toMatchObject([{ severity: 'warning', text: expect.stringContaining('ends on 1970-04-01') }]);
+    expect(at(80)).toMatchObject([{ severity: 'warning', text: expect.stringContaining('expires on 1970-04-01') }]);
   });
 
   it('reports a member of the initial cluster that has never joined', () => {
     const members = [member(), member({ ID: 2n, name: 'b' }), member({ ID: 3n, name: 'c', clientURLs: [] })];
-    expect(find([examined()], members)).toMatchObject([{ severity: 'wrong', text: 'member c has never joined' }]);
+    expect(find([examined()], members)).toMatchObject([
+      { severity: 'wrong', text: 'member c has never joined the cluster' },
+    ]);
   });
 });
 

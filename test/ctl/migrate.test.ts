@@ -96,9 +96,9 @@ describe('rosterctl migrate', () => {
 
       // If nothing was written during the comparison, as on a slow machine, the first run is complete already, and
       // another one needs --overwrite.
-      const last = await migrate(from, to, live.stdout.includes('\nComplete.') ? '--overwrite' : '');
+      const last = await migrate(from, to, live.stdout.includes('\nMigration complete.') ? '--overwrite' : '');
       expect(last).toMatchObject({ code: 0, stderr: '', stdout: equal });
-      expect(last.stdout).toMatch(/\nComplete\. .* has not changed since: clients can use .* now\.\n/);
+      expect(last.stdout).toMatch(/\nMigration complete\. .* has no new changes, so you can switch clients to .*\.\n/);
       const moved = await state(to);
       expect(moved).toEqual(await state(from));
       expect(Object.keys(moved).length).toBeGreaterThan(1_500);
@@ -107,9 +107,7 @@ describe('rosterctl migrate', () => {
 
       expect(await migrate(from, to)).toMatchObject({
         code: 1,
-        stderr: expect.stringContaining(
-          `${to.endpoint} has keys already: nothing was changed\nhint: take an empty store`,
-        ),
+        stderr: expect.stringContaining(`${to.endpoint} is not empty: nothing was changed\nhint: use an empty target`),
       });
     },
   );
@@ -175,14 +173,14 @@ describe('rosterctl migrate', () => {
     await to.server.start();
     await expect.poll(() => state(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
     interrupt.abort();
-    expect(await running).toMatchObject({ code: 5, stderr: 'Interrupted. The same command goes on from here.\n' });
+    expect(await running).toMatchObject({ code: 5, stderr: 'Interrupted. Run the same command again to resume.\n' });
 
     await from.client.put('/c', '2');
     await from.client.put('/c', '3');
     await from.client.compact(6);
     const { code, stdout } = await migrate(from, to);
-    expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Continuing from revision 4.\n') });
-    expect(stdout).toContain('has compacted revisions that were still needed: comparing everything again.\n');
+    expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Resuming from revision 4.\n') });
+    expect(stdout).toContain('compacted revisions that had not been copied yet. Comparing all keys again.\n');
     expect(await state(to)).toEqual({ '/b': '2 0', '/c': '3 0' });
   });
 
@@ -204,7 +202,7 @@ describe('rosterctl migrate', () => {
       request_put: { ...defaults(PutRequest), key: `/large/${i}`, value: Buffer.from('x') },
     }));
     const { header } = await from.client.txn({ success: puts });
-    const said = `Revision ${header!.revision} is too large for one transaction: written as 3.\n`;
+    const said = `Revision ${header!.revision} is too large for one transaction and was split into 3.\n`;
     await expect.poll(() => text.stdout, { timeout: 30_000 }).toContain(said);
     interrupt.abort();
     await running;
@@ -256,8 +254,8 @@ describe('rosterctl migrate', () => {
     await client.call(rpcs.authEnable, {});
     const moved = await migrate(from, to, "--from-user root:root's");
     expect(moved).toMatchObject({ code: 0, stderr: '' });
-    expect(moved.stdout).toContain('Users: 2, roles: 2.\n');
-    expect(moved.stdout).toContain(`Auth is on at ${to.endpoint}, as at the source.\n`);
+    expect(moved.stdout).toContain('Copied 2 users and 2 roles.\n');
+    expect(moved.stdout).toContain(`Enabled authentication on ${to.endpoint} to match the source.\n`);
     const get = (user: string) => rosterctl(['--endpoints', to.endpoint, '--user', user, 'get', '/a'], { env });
     expect(await get("ann:ann's")).toMatchObject({ code: 0, stdout: '/a\n1\n' });
     expect((await get('ann:wrong')).code).toBe(2);
@@ -291,8 +289,8 @@ describe('rosterctl migrate', () => {
     expect(lines.map((line) => line.replace(/[0-9a-f]{32}/g, 'HASH'))).toEqual([
       `DIFFERENT: revision 3 of ${from.name} and revision 3 of ${to.name}`,
       '  hashes HASH and HASH',
-      `  1 lease missing at ${to.name}`,
-      `  3 keys; what ${to.name} would need:`,
+      `  1 lease missing on ${to.name}`,
+      `  3 keys out of sync; changes needed on ${to.name}:`,
       '  ~ /changed',
       '      "there" -> "here"',
       '  + /missing  "1"',
@@ -305,6 +303,6 @@ describe('rosterctl migrate', () => {
       const { code, stdout } = await rosterctl(line.split(' '));
       expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Nothing to migrate') });
     }
-    expect((await rosterctl(['migrate', '--from', 'a'])).stderr).toContain('migrate needs both stores');
+    expect((await rosterctl(['migrate', '--from', 'a'])).stderr).toContain('migrate requires both --from and --to');
   });
 });

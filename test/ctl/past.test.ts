@@ -84,8 +84,8 @@ describe.each(stores)('the past on %s', (name, start) => {
     await ctl(['put', '/h/a', 'two'], { env: { ETCDCTL_AUTHOR: 'bob@pc' } });
     await said('put', '/h/b', 'x'.repeat(100));
     await said('del', '/h/a', '--message', 'over');
-    const head = 'REVISION  WHEN  WHO  WHAT AND WHY\n';
-    const who = (text: string) => (isRoster ? `${text}?` : '-');
+    const head = 'REVISION  TIME  AUTHOR  CHANGE\n';
+    const who = (text: string) => (isRoster ? `${text} (unverified)` : '-');
     const why = (text: string) => (isRoster ? `\n  ${text}` : '');
     const [four, three, two, one] = [
       `${who(me)}  - /h/a${why('over')}\n`,
@@ -105,13 +105,13 @@ describe.each(stores)('the past on %s', (name, start) => {
 
   it('history is paged, and tells what is missing', async () => {
     const first = await ctl(['history', '/h/', '--limit', '3']);
-    const [, cursor] = /^older changes: add --cursor (\S+), or --limit 0 for all\n$/.exec(first.stderr)!;
+    const [, cursor] = /^to see older changes, add --cursor (\S+), or --limit 0 for all\n$/.exec(first.stderr)!;
     expect(first.stdout.trim().split('\n').length).toBeGreaterThan(3);
     expect(await table('/h/', '--cursor', cursor!)).toContain('+ /h/a  "one"');
     expect(await ctl(['history', '/h'])).toEqual({
       code: 0,
       stdout: '',
-      stderr: 'no change of "/h" is remembered\nhint: there are keys below it: rosterctl history /h/\n',
+      stderr: 'no history found for "/h"\nhint: to see the keys under this prefix, run rosterctl history /h/\n',
     });
   });
 
@@ -143,8 +143,8 @@ describe.each(stores)('the past on %s', (name, start) => {
       expect({ code, stderr }).toEqual({
         code: 1,
         stderr:
-          'Error: --at: this store does not know when its revisions were written\n' +
-          'hint: etcd and Roster before 0.2.0 keep no times: give a revision, which rosterctl history KEY shows\n',
+          'Error: --at: this cluster does not record revision timestamps\n' +
+          'hint: timestamps require Roster 0.2.0 or later; use a revision from rosterctl history KEY instead\n',
       });
       return;
     }
@@ -163,18 +163,21 @@ describe.each(stores)('the past on %s', (name, start) => {
 
     const local = await ctl(['get', '/t/a', '--at', 'now']);
     expect(local.stderr).toMatch(
-      /^at \d{4}-\d\d-\d\d \d\d:\d\d:\d\d [+-]\d\d:\d\d: revision \d+, written \d\d:\d\d:\d\d\n$/,
+      /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d [+-]\d\d:\d\d resolves to revision \d+ \(written \d\d:\d\d:\d\d\)\n$/,
     );
     const refused = async (args: string[], text: string) => {
       const { code, stdout, stderr } = await ctl(args);
       expect({ failed: code !== 0, stdout }).toEqual({ failed: true, stdout: '' });
       expect(stderr).toContain(text);
     };
-    await refused(['get', '/t/a', '--at', 'soon'], 'Error: --at: cannot read the time "soon"\nhint: write "18:00", ');
-    await refused(['get', '/t/a', '--at', '2999-01-01'], 'has not come yet');
-    await refused(['get', '/t/a', '--at', 'now', '--rev', '1'], 'choose one');
-    await refused(['get', '/t/a', '--at', '@0'], 'is not known: history reaches back to ');
-    await refused(['restore', '/t/a'], 'restore needs --at, or --rev');
+    await refused(
+      ['get', '/t/a', '--at', 'soon'],
+      'Error: --at: invalid time "soon"\nhint: use a time such as "18:00", ',
+    );
+    await refused(['get', '/t/a', '--at', '2999-01-01'], 'is in the future');
+    await refused(['get', '/t/a', '--at', 'now', '--rev', '1'], '--at cannot be combined with a revision');
+    await refused(['get', '/t/a', '--at', '@0'], ': history starts at ');
+    await refused(['restore', '/t/a'], 'restore requires --at, or --rev');
   });
 
   it('the reason of a transaction is shown once, and a key with an ended lease was deleted by the store', async () => {
@@ -183,13 +186,13 @@ describe.each(stores)('the past on %s', (name, start) => {
     await said('put', '/x/lease', '1', '--ttl', '1');
     await expect.poll(() => said('get', '/x/lease'), { timeout: 20_000 }).toBe('');
     const last = (await said('history', '/x/lease', '-w', 'table')).split('\n')[1]!;
-    expect(last).toMatch(isRoster ? / {2}lease expired {2}- deleted$/ : / {2}- +- +- deleted$/);
+    expect(last).toMatch(isRoster ? / {2}lease expired {2,}- deleted$/ : / {2}- +- +- deleted$/);
   });
 
   it('a key that never was is no silent success of restore', async () => {
     const rev = String(JSON.parse(await said('get', 'x', '-w', 'json')).header.revision);
     const { stdout, stderr } = await ctl(['restore', '/h/', '--rev', rev]);
-    expect(stderr).toBe('there is no key /h/, now or then; --prefix restores the keys that begin with it\n');
+    expect(stderr).toBe('key /h/ does not exist at either revision; to restore a prefix, use --prefix\n');
     expect(stdout).toContain('Nothing to change.');
   });
 
@@ -212,13 +215,13 @@ describe.each(stores)('the past on %s', (name, start) => {
     const exported = await said('export', '--prefix', '/h/');
     await said('del', '/h/', '--prefix');
     await ctl(['import', '-', '--yes'], { stdin: exported });
-    expect(await said('history', '/h/', '--limit', '0')).toContain('imported from standard input');
+    expect(await said('history', '/h/', '--limit', '0')).toMatch(/imported\s+from\s+standard\s+input/);
     const copy = await stores[0]![1]();
     try {
       const { code } = await ctl(['migrate', '--from', store.endpoint, '--to', copy.endpoint, '--prefix', '/h/']);
       expect(code).toBe(0);
       const there = (await rosterctl(['--endpoints', copy.endpoint, 'history', '/h/'])).stdout;
-      expect(there).toContain(`${me}?`);
+      expect(there).toContain(`${me} (unverified)`);
       expect(there.replace(/\s+/g, ' ')).toContain(`copied from ${store.endpoint}`);
     } finally {
       await copy.stop();
@@ -241,7 +244,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     const { code, stdout, stderr } = await ctl(['history', '/z/']);
     expect({ code, stderr }).toEqual({
       code: 0,
-      stderr: `revisions before ${revision} are compacted: what was before cannot be told\n`,
+      stderr: `revisions before ${revision} have been compacted and are no longer available\n`,
     });
     expect(stdout).toMatch(/\/z\/a {2}"new"\n.*\/z\/b {2}"old"\n/);
     expect(stdout).not.toContain('lost');

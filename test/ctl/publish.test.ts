@@ -40,7 +40,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
   it('publishes the keys as they are, then changes in one step', async () => {
     await client.put('/config/web/port', '8080');
     expect(await publish('/config/web', '-m', 'First')).toEqual(
-      released('Release 1 of /config/web/: 1 key, as they are.\n'),
+      released('Published release 1 of /config/web/: 1 key, no changes.\n'),
     );
     const before = await revision();
     const change = '+ /config/web/db/pool  "20"\n~ /config/web/port\n    "8080" -> "9090"\n';
@@ -52,7 +52,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect(await revision()).toBe(before);
     expect(await publish('/config/web/', 'port=9090', 'db/pool=20', '-m', 'More')).toEqual({
       code: 0,
-      stdout: `${change}Release 2 of /config/web/: for everyone.\n`,
+      stdout: `${change}Published release 2 of /config/web/ to all instances.\n`,
       stderr: '',
     });
     expect(await revision()).toBe(before + 1);
@@ -60,7 +60,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
 
     // The same command again does nothing.
     expect(await publish('/config/web/', 'port=9090', 'db/pool=20', '-m', 'More')).toEqual(
-      released('Nothing to publish: release 2 has these values, and everyone runs it.\n'),
+      released('Nothing to publish: the stable release (2) already has these values.\n'),
     );
     expect(await revision()).toBe(before + 1);
   });
@@ -68,7 +68,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
   it('goes back to a release, and compares and shows releases', async () => {
     await three();
     expect(await publish('/config/web/@1', '-m', 'Port is blocked')).toEqual(
-      released('Release 4 of /config/web/ (release 1 again): for everyone.\n'),
+      released('Published release 4 of /config/web/ to all instances (rollback to release 1).\n'),
     );
     expect(await state()).toEqual({ port: '8080', 'db/host': 'db1' });
     expect((await run('config', 'show', '/config/web/@2')).stdout).toBe(
@@ -93,8 +93,8 @@ describe.each(stores)('config publish on %s', (_name, start) => {
       ['First release', false],
     ]);
     const { stdout } = await run('history', '/config/web/');
-    expect(stdout).toMatch(/^RELEASE {2}WHEN {6}WHO .*\n {4}\* 4 {2}.*\(release 2 again\)\n/);
-    expect(stdout).toContain('\nChanged since, without a release: /config/web/port\n');
+    expect(stdout).toMatch(/^RELEASE {2}TIME {6}AUTHOR .*\n {4}\* 4 {2}.*\(rollback to release 2\)\n/);
+    expect(stdout).toContain('\nDrift (changed outside a release): /config/web/port\n');
     expect((await run('history', '/config/web/', '--changes')).stdout).toMatch(/^REVISION/);
     expect((await run('history', '/config/')).stdout).toMatch(/^REVISION/);
   });
@@ -104,11 +104,11 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     await client.put('/config/web/port', '1');
     expect(await publish('/config/web/@1', '-m', 'Back')).toMatchObject({
       code: 1,
-      stdout: expect.stringContaining('was changed without a release'),
-      stderr: expect.stringContaining('nothing was changed, because of 1 conflict'),
+      stdout: expect.stringContaining('changed outside a release'),
+      stderr: expect.stringContaining('found 1 conflict: nothing was changed'),
     });
     expect(await publish('/config/web/', 'db/pool=51', '-m', 'More')).toEqual(
-      released('Changed without a release, and part of this one: /config/web/port\nRelease 4'),
+      released('Drift included in this release: /config/web/port\nPublished release 4'),
     );
     await client.put('/config/web/port', '2');
     await client.put('/config/web/new', '2');
@@ -128,7 +128,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     const same = await Promise.all(names.map((name) => publish('/config/web/', `one=${name}`, '-m', name)));
     const { one } = await state();
     // Whoever read the store after another had published changes that value; nobody overwrites a value unseen.
-    for (const { code, stderr } of same) if (code !== 0) expect(stderr).toContain('has published release');
+    for (const { code, stderr } of same) if (code !== 0) expect(stderr).toContain(' published release ');
     expect(names).toContain(one);
   });
 
@@ -145,7 +145,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect((await client.getPrefix('/_roster/releases//config/web/')).kvs).toHaveLength(50);
     expect(await publish('/config/web/@4')).toMatchObject({
       code: 3,
-      stderr: 'Error: /config/web/ has no release 4: those from 5 to 54 are kept\n',
+      stderr: 'Error: /config/web/ has no release 4: releases 5 to 54 are available\n',
     });
   });
 
@@ -166,44 +166,46 @@ describe.each(stores)('config publish on %s', (_name, start) => {
       for (const command of ['publish', 'status']) {
         expect(await run('config', command, typed, '-m', 'x')).toMatchObject({
           code: 3,
-          stderr: expect.stringMatching(`there are no keys below .*\nhint: did you mean ${text}\\?`),
+          stderr: expect.stringMatching(`no keys found under .*\nhint: did you mean ${text}\\?`),
         });
       }
     }
     expect((await run('diff', '/config/web@1', '/config/web/')).stderr).toContain('did you mean /config/web/@1?');
     expect((await run('config', 'rollback', '/config/web/')).stderr).toContain('config publish PREFIX@N');
     expect(await publish('/config/wbe/', 'port=1', '-m', 'x')).toEqual(
-      released('Release 1 of /config/wbe/: for everyone.\nThere were no keys below /config/wbe/ before.\n'),
+      released(
+        'Published release 1 of /config/wbe/ to all instances.\n/config/wbe/ is a new prefix: it had no keys before this release.\n',
+      ),
     );
   });
 
   it('apply makes a release when it is given a reason', async () => {
     const path = await folder({ port: '8080', 'db/host': 'db1' });
     const apply = (...more: string[]) => run('apply', path, '--prefix', '/config/web/', ...more);
-    expect(await apply('-m', 'From git')).toEqual(released('Release 1 of /config/web/: for everyone.\n'));
+    expect(await apply('-m', 'From git')).toEqual(released('Published release 1 of /config/web/ to all instances.\n'));
     expect(await apply('-m', 'From git')).toEqual(released('Nothing to change.\n'));
     await publish('/config/web/', 'port=9090', '-m', 'By hand');
     // A pipeline does not repeat what was taken back.
     expect(await apply('-m', 'From git')).toMatchObject({ code: 1, stdout: expect.stringContaining('1 conflict') });
-    expect((await apply('-m', 'From git', '--force')).stdout).toContain('Release 3 of /config/web/');
+    expect((await apply('-m', 'From git', '--force')).stdout).toContain('Published release 3 of /config/web/');
   });
 
   it('says what is wrong, and changes nothing', async () => {
     await three();
     const before = await revision();
     const mistakes: [string[], number, string][] = [
-      [['-m', 'x'], 128, 'config publish needs a prefix'],
-      [['/config/web/', 'port=1'], 128, 'say why with -m TEXT'],
+      [['-m', 'x'], 128, 'config publish requires a prefix'],
+      [['/config/web/', 'port=1'], 128, 'a release requires a message; add -m MESSAGE'],
       [['/config/web/', 'port', '-m', 'x'], 128, 'port: expected NAME=VALUE'],
-      [['/config/web/', '/port=1', '-m', 'x'], 128, '/port: names are those below /config/web/'],
-      [['/config/web/', 'a=1', 'a=2', '-m', 'x'], 128, 'a is given twice'],
+      [['/config/web/', '/port=1', '-m', 'x'], 128, '/port: option names must be relative to /config/web/'],
+      [['/config/web/', 'a=1', 'a=2', '-m', 'x'], 128, 'a is specified more than once'],
       [['/config/web/', '--delete', 'none', '-m', 'x'], 3, '/config/web/none does not exist'],
-      [['/config/web/@1', 'port=1', '-m', 'x'], 128, '/config/web/@1 is published as it is'],
-      [['/config/web/@9', '-m', 'x'], 3, '/config/web/ has no release 9: those from 1 to 3 are kept'],
-      [['/config/none/', '-m', 'x'], 3, 'there are no keys under /config/none/'],
-      [['/config/', '-m', 'x'], 1, '/config/ overlaps /config/web/, which has releases'],
-      [['/config/web/db/', '-m', 'x'], 1, '/config/web/db/ overlaps /config/web/, which has releases'],
-      [['/', '-m', 'x'], 128, "keys below /_roster/ are Roster's own"],
+      [['/config/web/@1', 'port=1', '-m', 'x'], 128, 'cannot modify /config/web/@1'],
+      [['/config/web/@9', '-m', 'x'], 3, '/config/web/ has no release 9: releases 1 to 3 are available'],
+      [['/config/none/', '-m', 'x'], 3, 'no keys found under /config/none/'],
+      [['/config/', '-m', 'x'], 1, '/config/ overlaps /config/web/, which already has releases'],
+      [['/config/web/db/', '-m', 'x'], 1, '/config/web/db/ overlaps /config/web/, which already has releases'],
+      [['/', '-m', 'x'], 128, 'keys under /_roster/ are reserved for Roster'],
     ];
     for (const [args, code, text] of mistakes) {
       expect(await publish(...args), args.join(' ')).toMatchObject({ code, stderr: expect.stringContaining(text) });
@@ -215,13 +217,13 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     const options = Array.from({ length: 121 }, (_, i) => `n${i}=1`);
     expect(await publish('/config/web/', ...options, '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('121 changes: a release is limited to 120'),
+      stderr: expect.stringContaining('121 changes; releases are limited to 120'),
     });
     expect((await publish('/config/web/', ...options.slice(1), '-m', 'x')).code).toBe(0);
     for (const name of ['a', 'b']) await client.put(`/config/web/${name}`, 'x'.repeat(300_000));
     expect(await publish('/config/web/', '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('a release is limited to'),
+      stderr: expect.stringContaining('the release limit is'),
     });
   });
 

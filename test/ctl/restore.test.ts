@@ -53,7 +53,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     const bad = await state();
 
     const plan = [
-      `From revision ${await revision()} back to ${good}:`,
+      `Changes to restore revision ${good} (current revision: ${await revision()}):`,
       '',
       '~ /a/conf',
       '    line 2:',
@@ -80,7 +80,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     expect(await restore(`--prefix /a/ --rev ${good}`)).toEqual({
       code: 1,
       stdout: plan,
-      stderr: expect.stringContaining('nothing was changed: standard input is no terminal'),
+      stderr: expect.stringContaining('standard input is not a terminal: nothing was changed'),
     });
     expect(await state()).toEqual(bad);
 
@@ -118,7 +118,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
       stdout: expect.stringMatching(/\nChanged 1 key in 1 transaction\.\n$/),
     });
     expect(overtaken.stderr).toContain(
-      'left alone: /a/2\nError: 1 key changed since the plan was made and was left alone\n',
+      'skipped: /a/2\nError: 1 key changed after the plan was computed and was skipped\n',
     );
     expect(await state()).toEqual({ '/a/1': 'old', '/a/2': 'theirs' });
   });
@@ -134,14 +134,14 @@ describe.each(stores)('restore on %s', (_name, start) => {
 
     const first = await restore(`--prefix /l --rev ${good} --yes`);
     expect(first.stdout).toContain(
-      '1 key had a lease that has ended since. Left as is; --without-lease restores what was there.\n',
+      'Skipping 1 key whose lease has expired. Use --without-lease to restore such keys.\n',
     );
     const restored = await client.getPrefix('/l');
     expect(restored.kvs.map(({ key, lease }) => ({ key, lease }))).toEqual([{ key: '/l/live', lease: live }]);
 
     const second = await restore(`--prefix /l --rev ${good} --yes --without-lease`);
     expect(second.stdout).toContain(
-      '1 key had a lease that has ended since. Restored without a lease, never to expire.',
+      'Restoring 1 key whose lease has expired. Keys restored without a lease never expire.',
     );
     expect((await client.get('/l/ended'))?.lease).toBe(0n);
     await client.leaseRevoke(live);
@@ -154,7 +154,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     const good = await revision();
     await client.delete('/many', { prefix: true });
     const { stdout } = await restore(`--prefix /many --rev ${good} --yes`);
-    expect(stdout).toContain('... and 650 more changes; --all shows them\n\n700 to create,');
+    expect(stdout).toContain('... and 650 more changes (use --all to show everything)\n\n700 to create,');
     expect(stdout).toMatch(/\nChanged 700 keys in \d+ transactions\.\n$/);
     expect(await state()).toEqual(before);
   });
@@ -167,7 +167,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     expect(await restore(`--prefix /c --rev ${old}`)).toMatchObject({
       code: 1,
       stderr: expect.stringContaining(
-        `revision ${old} has been compacted: the store remembers revision ${old + 1} and later`,
+        `revision ${old} has been compacted: the oldest available revision is ${old + 1}`,
       ),
     });
     expect(await restore('--prefix /c --rev 999999')).toMatchObject({
@@ -176,7 +176,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
         `revision 999999 does not exist yet: the store is at revision ${await revision()}`,
       ),
     });
-    expect((await restore('--rev 3')).stderr).toContain('restore needs one key, or --prefix');
+    expect((await restore('--rev 3')).stderr).toContain('restore requires one key or --prefix');
     expect((await restore('/c --rev 0')).code).toBe(128);
   });
 });
