@@ -45,7 +45,7 @@ const CHANGES_AT_ONCE = 500;
 export function addApplyCommand(program: Command, context: Context): void {
   const command = takesBytes(program.command('apply [args...]'), { options: ['prefix'] })
     .usage('<directory> --prefix <prefix> [options]')
-    .description('Syncs a directory of files to the keys under a prefix')
+    .description('Syncs the keys under a prefix with the files in a directory')
     .requiredOption('--prefix <prefix>', 'key prefix; a trailing slash is added if missing')
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
     .option('--prune', 'delete previously applied keys that are no longer in the directory')

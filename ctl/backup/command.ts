@@ -40,7 +40,7 @@ export function addBackupCommand(program: Command, context: Context): void {
   program
     .command('backup [args...]')
     .usage('<directory> [options]')
-    .description('Saves verified snapshots to a directory and prunes old ones')
+    .description('Saves verified snapshots to a directory and prunes old snapshots')
     .option(
       '--every <duration>',
       'keep running and save a snapshot at this interval, such as 6h or 1d',

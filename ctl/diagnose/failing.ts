@@ -23,7 +23,7 @@ interface Trouble {
 export function addFailingCommand(program: Command, context: Context): void {
   program
     .command('failing [service]')
-    .description('Lists failing services and files with their errors')
+    .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
       '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',

@@ -32,7 +32,7 @@ const INTERVAL_MS_MIN = 100;
 export function addTopCommand(program: Command, context: Context): void {
   program
     .command('top')
-    .description('Shows live load statistics for each member')
+    .description('Shows the live load on each member')
     .option('--cluster', 'use all endpoints from the cluster member list')
     .option('--interval <duration>', 'interval between updates', '2s')
     .option('--count <n>', 'number of updates; 0 for no limit', integer('count'), 0)

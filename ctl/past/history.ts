@@ -39,7 +39,7 @@ const CHANGES_MAX = 10_000;
 export function addHistoryCommand(program: Command, context: Context): void {
   takesBytes(program.command('history [args...]'))
     .usage('[options] [<key> | <prefix>/]')
-    .description('Shows the change history of a key or prefix')
+    .description('Shows the change history of keys, with authors and reasons')
     .option('--prefix', 'treat the key as a prefix (implied by a trailing slash)')
     .option('--since <time>', 'show changes since this time, such as "18:00" or "2h ago"')
     .option(

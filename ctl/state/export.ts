@@ -26,7 +26,7 @@ interface ExportFlags {
 export function addExportCommand(program: Command, context: Context): void {
   takesBytes(program.command('export [args...]'), { options: ['prefix'] })
     .usage('[options] > <file.json>')
-    .description('Exports keys and values as human-readable JSON')
+    .description('Exports keys and values as readable JSON')
     .option('--prefix <prefix>', 'export only keys with this prefix')
     .option('--rev <n>', 'revision to export; 0 for the latest', integer('rev'), 0)
     .option('--at <time>', AT_TEXT)

@@ -29,7 +29,7 @@ export function addImportCommand(program: Command, context: Context): void {
   program
     .command('import [args...]')
     .usage('<file.json> [options]')
-    .description('Imports keys from a file created by export')
+    .description('Imports keys from an export file')
     .option('--prune', 'delete keys under the prefix that are not in the file')
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
     .option('--dry-run', 'like --plan, but exit with code 0')
