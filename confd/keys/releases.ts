@@ -118,7 +118,7 @@ export class CanaryOverlay {
     const state = this.#states.get(prefix);
     if (state === undefined || !isOverlaid(state)) return;
     this.#states.set(prefix, { ...state, canaryError: why });
-    this.#log.warn({ prefix, release: state.canary, why }, 'canary release rejected; using the keys');
+    this.#log.warn({ prefix, release: state.canary, why }, 'canary release rejected; using the current values');
     this.#keys.replace(prefix, undefined);
     this.#notify();
   }
@@ -155,7 +155,7 @@ export class CanaryOverlay {
   }
 
   #handleDenial({ message }: RosterError): number {
-    if (!this.#wasDenied) this.#log.info({ error: message }, 'cannot read the releases; using the keys');
+    if (!this.#wasDenied) this.#log.info({ error: message }, 'cannot read releases; using the current values');
     this.#wasDenied = true;
     this.#markKnown();
     return this.#deniedBackoff.next();
@@ -182,7 +182,7 @@ export class CanaryOverlay {
     const { prefix } = state;
     const loaded = await loadRelease(new ClientStore(this.#client, { signal }), utf8ToByteString(prefix), release);
     if (loaded.kind === 'unreadable') {
-      this.#log.warn({ prefix, release, why: loaded.why }, 'cannot read the canary release; using the keys');
+      this.#log.warn({ prefix, release, why: loaded.why }, 'cannot read the canary release; using the current values');
       this.#end(prefix);
       this.#states.set(prefix, { ...state, canaryError: loaded.why });
       return;

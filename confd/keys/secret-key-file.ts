@@ -60,13 +60,13 @@ export class SecretKeyFile {
     try {
       this.#keys = await readSecretKeys(file);
     } catch (error) {
-      const trouble = `${messageOf(error)}; the previous keys stay in use`;
+      const trouble = `${messageOf(error)}; still using the previous decryption keys`;
       if (trouble !== this.#trouble) this.#log.error({ file }, trouble);
       this.#trouble = trouble;
       return;
     }
     this.#trouble = undefined;
-    this.#log.info({ file, keys: this.#keys.names }, 'key file read again');
+    this.#log.info({ file, keys: this.#keys.names }, 'key file reloaded');
     this.#onChange?.();
   }
 }

@@ -48,6 +48,6 @@ export async function checkConfiguration(
   }
   for (const note of notes) print(`warning: ${note}\n`);
   for (const problem of problems) print(`error: ${problem}\n`);
-  if (problems.length === 0) print(`${count} ${count === 1 ? 'template' : 'templates'}: no error found\n`);
+  if (problems.length === 0) print(`${count} ${count === 1 ? 'template' : 'templates'}: no errors found\n`);
   return problems.length === 0;
 }

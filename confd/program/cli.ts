@@ -135,10 +135,13 @@ async function runSessions(
       const fresh = await begin({ ...settings, onetime: false }, settings.timeoutMs, signal, io);
       next?.opened.close();
       next = fresh;
-      log.info({}, 'settings reloaded');
+      log.info(
+        {},
+        'config file and certificates reloaded; changes to flags or environment variables require a restart',
+      );
       restart.abort();
     } catch (error) {
-      log.error({ error: messageOf(error) }, 'cannot use the new settings; the old ones stay in effect');
+      log.error({ error: messageOf(error) }, 'cannot reload the configuration; keeping the previous settings');
     }
   };
   let reloads = Promise.resolve();
@@ -222,7 +225,7 @@ async function renderOnce(
     if (failed > 0) log.error({ failed }, 'some files could not be rendered');
     return failed > 0 ? EXIT_FAILED : 0;
   } catch (error) {
-    log.error({ error: messageOf(error) }, 'cannot render');
+    log.error({ error: messageOf(error) }, 'rendering failed');
     return error instanceof MissingKeysError ? EXIT_MISSING_KEYS : EXIT_FAILED;
   }
 }

@@ -65,22 +65,29 @@ export class Monitor {
       labelNames,
       registers,
     });
-    this.#runs = new Counter(named('renders_total', 'Runs of templates, even if their output is the same as before.'));
-    this.#writes = new Counter(named('writes_total', 'Files written.'));
-    this.#reloads = new Counter(named('reloads_total', 'Reloads, by result: ok or failed.', ['result']));
+    this.#runs = new Counter(
+      named('renders_total', 'Total number of template renders, including renders that left the output unchanged.'),
+    );
+    this.#writes = new Counter(named('writes_total', 'Total number of files written.'));
+    this.#reloads = new Counter(
+      named('reloads_total', 'Total number of reloads, by result (ok or failed).', ['result']),
+    );
     this.#liveChanges = new Counter(
-      named('live_changes_total', 'Changes that the running service has accepted without a reload.'),
+      named('live_changes_total', 'Total number of changes applied to a running service without a reload.'),
     );
     this.#failures = new Counter(
-      named('failures_total', 'Failures, by stage: render, guard, check, write, reload.', ['stage']),
+      named('failures_total', 'Total number of failures, by stage (render, guard, check, write or reload).', ['stage']),
     );
     const latency = { buckets: LATENCY_BUCKETS };
     this.#toFile = new Histogram({
-      ...named('change_to_file_seconds', 'Seconds from the first change of a key until the file was written.'),
+      ...named('change_to_file_seconds', 'Time from the first key change until the file was written, in seconds.'),
       ...latency,
     });
     this.#toReload = new Histogram({
-      ...named('change_to_reload_seconds', 'Seconds from the first change of a key until the service used it.'),
+      ...named(
+        'change_to_reload_seconds',
+        'Time from the first key change until the service loaded the change, in seconds.',
+      ),
       ...latency,
     });
     const collectStates = (gauge: Gauge<'state'>) => {
@@ -90,21 +97,24 @@ export class Monitor {
       }
     };
     new Gauge({
-      ...named('targets', 'Target files, by state.', ['state']),
+      ...named('targets', 'Number of destination files, by state.', ['state']),
       collect() {
         collectStates(this);
       },
     });
     const retainedKeys = () => this.#watched?.retainedKeys ?? 0;
     new Gauge({
-      ...named('retained_keys', 'Keys that the files show although the store has lost them in a restore or rebuild.'),
+      ...named(
+        'retained_keys',
+        'Number of keys that are still rendered although the store lost them in a restore or rebuild.',
+      ),
       collect() {
         this.set(retainedKeys());
       },
     });
     const revision = () => this.#report().revision;
     new Gauge({
-      ...named('revision', 'Newest store revision that a file shows.'),
+      ...named('revision', 'Latest store revision reflected in a rendered file.'),
       collect() {
         this.set(revision());
       },
@@ -208,7 +218,7 @@ export class Monitor {
       return { status: 200, type: this.#registry.contentType, text };
     }
     if (path !== '/ready')
-      return json(404, { error: 'not found; available are /health, /ready, /metrics and /status' });
+      return json(404, { error: 'not found; available endpoints: /health, /ready, /metrics, /status' });
     // A renderer that replaces another one after a reload of the settings is ready at once.
     this.#wasDefined ||= this.#watched?.isDefined === true;
     const missing = this.#wasDefined ? this.#unready() : ['the first render'];

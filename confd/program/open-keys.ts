@@ -55,7 +55,7 @@ interface Secrets {
 function readSecrets(settings: Settings, log: Logger): Secrets {
   const { clientCa: cacert, clientCert: cert, clientKey: key, clientInsecure, password, passwordFile } = settings;
   if (password !== undefined && passwordFile !== undefined) {
-    throw new UsageError('--password-file cannot be combined with another password');
+    throw new UsageError('--password-file cannot be combined with another password setting');
   }
   const onProblem = (message: string): void => log.warn({}, message);
   const { endpoints, scheme } = settings;
@@ -82,11 +82,12 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
 
 /** Returns the nodes in the SRV records, preferred ones first. Rejects if there are none. */
 async function lookUpNodes(record: string, world: BackendWorld): Promise<string[]> {
-  const refuse = (why: string) => new BackendError(`cannot find nodes in the SRV records of ${record}: ${why}`, true);
+  const refuse = (why: string) =>
+    new BackendError(`cannot discover servers from the SRV records for ${record}: ${why}`, true);
   const found = await world.resolveSrv(record).catch((error: unknown) => {
     throw refuse(messageOf(error));
   });
-  if (found.length === 0) throw refuse('no records');
+  if (found.length === 0) throw refuse('no records found');
   return found
     .sort((a, b) => a.priority - b.priority || b.weight - a.weight)
     .map(({ name, port }) => `${name.replace(/\.$/, '')}:${port}`);
@@ -98,7 +99,7 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
 
 function connectStore(settings: Settings, endpoints: readonly string[], { tls, password }: Secrets): Client {
   const { username, passwordFile, authToken, scheme } = settings;
-  if (passwordFile !== undefined && username === undefined) throw new UsageError('--password-file needs --username');
+  if (passwordFile !== undefined && username === undefined) throw new UsageError('--password-file requires --username');
   try {
     return new Client({
       endpoints: endpoints.map((node) => withScheme(node, scheme)),
@@ -119,7 +120,8 @@ function connectStore(settings: Settings, endpoints: readonly string[], { tls, p
  * `redis://user:password@host:port/db`, with `rediss:` for TLS.
  */
 export function redisNode(node: string, defaults: RedisOptions): RedisOptions & { label: string } {
-  const refuse = () => new UsageError(`--node: ${node} is not the address of a Redis server, such as 10.0.0.1:6379/0`);
+  const refuse = () =>
+    new UsageError(`--node: ${node} is not a valid Redis address; expected an address such as 10.0.0.1:6379/0`);
   if (node.startsWith('/')) {
     const [, path = node, db] = /^(.+\.\w+)\/(\d+)$/.exec(node) ?? [];
     return { ...defaults, label: node, path, ...(db === undefined ? {} : { db: Number(db) }) };

@@ -40,7 +40,7 @@ export async function persist<T>(
     } catch (error) {
       const leftMs = deadlineMs - performance.now();
       if (signal.aborted || leftMs <= 0 || !mayPass(error)) throw error;
-      if (pauseMs === PAUSE_MIN_MS) log.warn({ error: messageOf(error) }, 'not available yet; retrying');
+      if (pauseMs === PAUSE_MIN_MS) log.warn({ error: messageOf(error) }, 'keys are not available yet; retrying');
       await sleep(Math.min(pauseMs, leftMs), signal);
     }
   }

@@ -80,10 +80,10 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     const { log } = this.#options;
     const fields = { error: messageOf(cause) };
     if (this.#hasWarned || (cause instanceof RosterError && cause.kind === 'unreachable')) {
-      log.debug(fields, 'cannot publish the state of the templates');
+      log.debug(fields, 'cannot publish template status');
       return;
     }
-    log.warn(fields, 'cannot publish the state of the templates; rendering goes on');
+    log.warn(fields, 'cannot publish template status; rendering continues');
     this.#hasWarned = true;
   }
 

@@ -28,13 +28,13 @@ function oneOf<const T extends string>(initial: T, options: readonly T[], help: 
 /** As in confd, a bare number means seconds. */
 function parseSeconds(text: string): number {
   const ms = parseDuration(text, 's');
-  if (ms === undefined) throw new UsageError('must be a number of seconds, or a duration such as 30s');
+  if (ms === undefined) throw new UsageError('must be a number of seconds or a duration such as 30s');
   return ms;
 }
 
 function parseInterval(text: string): number {
   const ms = parseSeconds(text);
-  if (ms === 0) throw new UsageError('must be above 0');
+  if (ms === 0) throw new UsageError('must be greater than 0');
   return ms;
 }
 
@@ -42,97 +42,112 @@ function parseInterval(text: string): number {
 function parseWait(text: string): { minMs: number; maxMs: number } {
   const [minMs = 0, maxMs = minMs * 4, ...rest] = text.split(':').map(parseSeconds);
   if (rest.length === 0 && maxMs >= minMs) return { minMs, maxMs };
-  throw new UsageError('must be a delay such as 20ms, or a range such as 20ms:200ms');
+  throw new UsageError('must be a delay such as 20ms or a range such as 20ms:200ms');
 }
 
 const OPERATION = {
-  onetime: toggle('render everything once and exit, with code 1 if anything failed'),
+  onetime: toggle('render all templates once and exit; the exit code is 1 on any failure'),
   watch: toggle('watch the store for changes instead of polling it'),
-  noop: toggle('print the changes as a diff, without making them'),
-  'sync-only': toggle('write files without check_cmd and reload_cmd'),
+  noop: toggle('print pending changes as a diff without applying them'),
+  'sync-only': toggle('write files without running check_cmd or reload_cmd'),
   'keep-stage-file': { ...toggle('keep staged files'), key: 'keepstagefile' },
-  'check-config': toggle('check all resources and templates, and exit'),
-  stdout: toggle('print the files instead of writing them, and exit'),
-  require: strings('KEY', 'with --onetime: wait until this key or one below it exists; repeatable'),
+  'check-config': toggle('validate all template resources and templates, then exit'),
+  stdout: toggle('print the rendered files instead of writing them, then exit'),
+  require: strings('KEY', 'with --onetime, wait until this key or a key under it exists; repeatable'),
   timeout: {
     initial: 10_000,
     parse: parseSeconds,
     takes: 'DURATION',
-    help: 'time limit of --onetime for the store and --require (default 10s)',
+    help: 'how long --onetime waits for the cluster and for --require (default 10s)',
   },
-  listen: string('ADDRESS', 'serve /health, /ready, /metrics and /status on host:port or a socket'),
-  'allow-host': { ...strings('NAME', 'additional allowed Host header, or .DOMAIN; repeatable'), key: 'allow_host' },
+  listen: string('ADDRESS', 'serve /health, /ready, /metrics and /status on host:port or a Unix socket'),
+  'allow-host': {
+    ...strings('NAME', 'additional allowed Host header, or .DOMAIN for all subdomains; repeatable'),
+    key: 'allow_host',
+  },
   publish: {
     ...oneOf(
       'none',
       ['none', 'state', 'output'],
-      'publish the state of each template in the store, and its output (default none; alone: state)',
+      'publish template state, or state and output, to the store (default none; state if no value is given)',
     ),
     bareValue: 'state',
   },
-  'node-name': { ...string('NAME', 'name of this host in the published keys (default: host name)'), key: 'node_name' },
-  'metrics-addr': { ...string('ADDRESS', 'same as --listen'), key: 'metrics_addr', aliasOf: 'listen' },
+  'node-name': {
+    ...string('NAME', 'node name to publish template state under (default: the hostname)'),
+    key: 'node_name',
+  },
+  'metrics-addr': { ...string('ADDRESS', 'alias for --listen'), key: 'metrics_addr', aliasOf: 'listen' },
   interval: {
     initial: 600_000,
     parse: parseInterval,
     takes: 'SECONDS',
-    help: 'interval for polling and for comparing all files (default 600; with --watch 60)',
+    help: 'interval between polls and full file comparisons (default 600, or 60 with --watch)',
   },
   wait: {
     initial: { minMs: 20, maxMs: 200 },
     parse: parseWait,
     takes: 'MIN[:MAX]',
-    help: 'time for collecting changes before a render (default 20ms:200ms)',
+    help: 'how long to batch changes before rendering (default 20ms:200ms)',
   },
   version: toggle('print the version and exit'),
 };
 
 const FILES_AND_KEYS = {
-  confdir: string('DIR', 'directory with conf.d/ and templates/ (default /etc/confd)', '/etc/confd'),
-  'config-file': string('FILE', 'settings file (default <confdir>/confd.toml)'),
-  prefix: string('PATH', 'key prefix, instead of the one in each resource'),
+  confdir: string('DIR', 'directory that contains conf.d/ and templates/ (default /etc/confd)', '/etc/confd'),
+  'config-file': string('FILE', 'config file (default <confdir>/confd.toml)'),
+  prefix: string('PATH', 'key prefix; overrides the prefix in each template resource'),
   'prefix-mode': {
     ...oneOf(
       'replace',
       ['replace', 'join'],
-      'replace the prefix of each resource (default), or put --prefix in front of it',
+      "whether --prefix replaces each resource's prefix (default) or is prepended to it",
     ),
     key: 'prefix_mode',
   },
   'log-level': { ...oneOf('info', LOG_LEVELS, `${LOG_LEVELS.join(', ')} (default info)`), takes: 'LEVEL' },
-  'log-format': { ...oneOf('json', LOG_FORMATS, 'format of the log (default json)'), key: 'log_format' },
+  'log-format': { ...oneOf('json', LOG_FORMATS, 'log format (default json)'), key: 'log_format' },
 };
 
 const KEY_SOURCES = {
-  backend: strings('NAME', 'etcdv3 (default), etcd (the same), redis, file or env; the last of several wins'),
+  backend: strings(
+    'NAME',
+    'etcdv3 (default; alias: etcd), redis, file or env; repeatable, later backends take precedence',
+  ),
   node: {
-    ...strings('ADDRESS', 'address of a server, repeatable (default 127.0.0.1:2379; redis 127.0.0.1:6379)'),
+    ...strings('ADDRESS', 'server address; repeatable (default 127.0.0.1:2379, or 127.0.0.1:6379 for redis)'),
     key: 'nodes',
   },
-  endpoints: { ...strings('LIST', 'same as --node, separated by commas'), aliasOf: 'node' },
-  scheme: oneOf('http', ['http', 'https'], 'scheme for nodes without one'),
-  'srv-domain': { ...string('DOMAIN', 'find the nodes in the SRV records of _BACKEND._tcp.DOMAIN'), key: 'srv_domain' },
-  'srv-record': { ...string('NAME', 'find the nodes in the SRV records of this name'), key: 'srv_record' },
+  endpoints: { ...strings('LIST', 'comma-separated server addresses; alias for --node'), aliasOf: 'node' },
+  scheme: oneOf('http', ['http', 'https'], 'URL scheme for server addresses that do not specify one'),
+  'srv-domain': {
+    ...string('DOMAIN', 'discover servers from the SRV records for _BACKEND._tcp.DOMAIN'),
+    key: 'srv_domain',
+  },
+  'srv-record': { ...string('NAME', 'discover servers from the SRV records for this name'), key: 'srv_record' },
   file: {
-    ...strings('PATH', 'file or directory of values for --backend file, repeatable'),
+    ...strings('PATH', 'file or directory to read with --backend file; repeatable'),
     // A path may contain a comma.
     parse: (path: string): readonly string[] => (path === '' ? [] : [path]),
   },
-  filter: string('GLOB', 'names of the files to read in such a directory (default *)'),
-  separator: string('TEXT', 'separator in the keys of Redis (default /)'),
+  filter: string('GLOB', 'file name pattern for directories passed to --file (default *)'),
+  separator: string('STRING', 'Redis key separator (default /)'),
 };
 
 const CREDENTIALS = {
-  username: string('NAME', 'user of the store'),
-  password: string('TEXT', 'password; set CONFD_PASSWORD instead to hide it from the process list'),
-  'password-file': { ...string('FILE', 'file with the password, read at each login'), key: 'password_file' },
-  'auth-token': { ...string('TOKEN', 'token of the store, instead of a login'), key: 'auth_token' },
+  username: string('NAME', 'username for authentication'),
+  password: string('PASSWORD', 'password; set CONFD_PASSWORD instead to hide it from the process list'),
+  'password-file': { ...string('FILE', 'file that contains the password; reread at each login'), key: 'password_file' },
+  'auth-token': {
+    ...string('TOKEN', 'authentication token to use instead of a username and password'),
+    key: 'auth_token',
+  },
   'client-cert': { ...string('FILE', 'client certificate'), key: 'client_cert' },
-  'client-key': { ...string('FILE', 'key of the client certificate'), key: 'client_key' },
+  'client-key': { ...string('FILE', 'client private key'), key: 'client_key' },
   'client-ca-keys': { ...string('FILE', 'trusted CA certificates'), key: 'client_cakeys' },
-  'client-insecure': { ...toggle('do not verify the certificate of the server'), key: 'client_insecure' },
-  'secret-key-file': { ...string('FILE', 'decryption keys'), key: 'secret_key_file' },
-  'basic-auth': { ...toggle('no effect: --username alone is enough'), key: 'basic_auth' },
+  'client-insecure': { ...toggle('skip verification of the server certificate'), key: 'client_insecure' },
+  'secret-key-file': { ...string('FILE', 'file that contains the decryption keys'), key: 'secret_key_file' },
+  'basic-auth': { ...toggle('has no effect; setting --username is sufficient'), key: 'basic_auth' },
 };
 
 /** Settings of unsupported backends and of features that confd has dropped, with their purpose. They have no effect. */
@@ -144,7 +159,7 @@ export const IGNORED_SETTINGS: Readonly<Record<string, string>> = {
   'secret-id': 'vault',
   path: 'vault',
   table: 'dynamodb',
-  'secret-keyring': 'values encrypted with PGP, which are not supported',
+  'secret-keyring': 'PGP-encrypted values, which are not supported',
 };
 
 const IGNORED: object = Object.fromEntries(
@@ -171,10 +186,11 @@ export function usage(): string {
   return `usage: roster confd [flags]
        roster confd status --listen ADDRESS   show the status of a running renderer
 
-Renders the templates of confd's conf.d/*.toml whenever their keys change.
+Renders the confd templates defined in conf.d/*.toml whenever their keys change.
 
 ${sections.join('\n')}
-Flags can also be set as variables (CONFD_LOG_LEVEL) or in confd.toml.
-Accepted for compatibility with confd, without effect: ${Object.keys(IGNORED_SETTINGS).join(' ')}.
+Flags can also be set in confd.toml or as environment variables, such as
+CONFD_LOG_LEVEL.
+Accepted for confd compatibility but ignored: ${Object.keys(IGNORED_SETTINGS).join(' ')}.
 `;
 }

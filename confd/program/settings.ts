@@ -142,18 +142,17 @@ function readLogin({ values, given }: Flags, etcdctl: Environment): Login {
     case 'password-file':
       return { ...own, username: login.user, passwordFile: login.passwordFile };
     case 'password-missing':
-      throw new UsageError(
-        `ETCDCTL_USER: the password is missing: write ${login.user}:PASSWORD or set ETCDCTL_PASSWORD`,
-      );
+      throw new UsageError(`ETCDCTL_USER: missing password; use ${login.user}:PASSWORD or set ETCDCTL_PASSWORD`);
   }
 }
 
 function readBackends({ values, given }: Flags): BackendKind[] {
   const source = given.get('backend') ?? '--backend';
   const backends = values.backend.map((name) => backendKind(name, source));
-  if (new Set(backends).size < backends.length) throw new UsageError(`${source}: the same backend is given twice`);
+  if (new Set(backends).size < backends.length)
+    throw new UsageError(`${source}: the same backend is specified more than once`);
   if (backends.includes('file') && values.file.length === 0) {
-    throw new UsageError('--backend file needs --file with a file or directory of values');
+    throw new UsageError('--backend file requires --file with the file or directory to read');
   }
   return backends.length === 0 ? ['etcd'] : backends;
 }
@@ -162,7 +161,7 @@ function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]
   const warnings: string[] = [];
   const warn = (name: string, reason: string) => warnings.push(`${given.get(name)} has no effect${reason}`);
   for (const [name, purpose] of Object.entries(IGNORED_SETTINGS)) {
-    if (given.has(name)) warn(name, `: it is for ${purpose}`);
+    if (given.has(name)) warn(name, `: it only applies to ${purpose}`);
   }
   if (values.file.length > 0 && !backends.includes('file')) warn('file', ' without --backend file');
   if (values.publish !== 'none') {
@@ -175,7 +174,7 @@ function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]
 function backendKind(name: string, from: string): BackendKind {
   if (Object.hasOwn(BACKENDS, name)) return BACKENDS[name as keyof typeof BACKENDS];
   const known = Object.keys(BACKENDS).join(', ');
-  const problem = FOREIGN_BACKENDS.has(name) ? 'is not supported' : 'is not a backend';
+  const problem = FOREIGN_BACKENDS.has(name) ? 'is not supported' : 'is not a known backend';
   throw new UsageError(`${from}: ${JSON.stringify(name)} ${problem}; use one of ${known}`);
 }
 
@@ -183,7 +182,7 @@ function backendKind(name: string, from: string): BackendKind {
 export function parseListenFlag(text: string): ListenAddress {
   const address = parseListenAddress(text);
   if (address !== undefined) return address;
-  throw new UsageError(`--listen: ${text} is not an address; use host:port or the path of a socket`);
+  throw new UsageError(`--listen: ${text} is not a valid address; use host:port or a Unix socket path`);
 }
 
 /** Returns all settings, or undefined if help was requested. Rejects with {@link UsageError}. */

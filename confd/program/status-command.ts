@@ -18,18 +18,20 @@ function ask(address: string): Promise<StatusReport> {
       response.on('data', (chunk: Buffer) => {
         chunks.push(chunk);
         size += chunk.length;
-        if (size > ANSWER_BYTES_MAX) asked.destroy(new Error('the response is too long'));
+        if (size > ANSWER_BYTES_MAX) asked.destroy(new Error('the response is too large'));
       });
       response.on('end', () => {
         try {
           resolve(JSON.parse(Buffer.concat(chunks).toString('utf8')) as StatusReport);
         } catch {
-          reject(new Error('the response is not a status report, so another program may use this address'));
+          reject(
+            new Error('the response is not a status report; another application may be listening on this address'),
+          );
         }
       });
       response.on('error', reject);
     });
-    asked.on('timeout', () => asked.destroy(new Error(`no answer within ${ANSWER_TIMEOUT_MS / 1_000} s`)));
+    asked.on('timeout', () => asked.destroy(new Error(`no response within ${ANSWER_TIMEOUT_MS / 1_000} s`)));
     asked.on('error', reject);
     asked.end();
   });
@@ -79,14 +81,14 @@ export async function runStatus(
     return 0;
   }
   if (settings.listen === undefined) {
-    throw new UsageError('status needs --listen with the address of the running renderer');
+    throw new UsageError('status requires --listen with the address of the running renderer');
   }
   let report: StatusReport;
   try {
     report = await ask(settings.listen);
   } catch (error) {
     if (error instanceof UsageError) throw error;
-    complain(`roster confd: no renderer answers on ${settings.listen}: ${messageOf(error)}\n`);
+    complain(`roster confd: cannot get the renderer status from ${settings.listen}: ${messageOf(error)}\n`);
     return 1;
   }
   print(json ? `${JSON.stringify(report)}\n` : statusTable(report, Date.now()));

@@ -30,11 +30,11 @@ class Session {
     this.#socket = connect(path);
     this.#socket.setEncoding('utf8');
     this.#socket.setTimeout(ANSWER_TIMEOUT_MS, () => {
-      this.#fail(`no answer within ${ANSWER_TIMEOUT_MS / 1_000} s`);
+      this.#fail(`no response within ${ANSWER_TIMEOUT_MS / 1_000} s`);
     });
     this.#socket.on('data', (chunk: string) => this.#receive(chunk));
     this.#socket.on('error', this.#failed);
-    this.#socket.on('close', () => this.#fail('HAProxy has closed the connection'));
+    this.#socket.on('close', () => this.#fail('HAProxy closed the connection'));
   }
 
   /** Sends all commands at once and returns their responses, which are empty for most successful commands. */
@@ -57,7 +57,7 @@ class Session {
     const answers = (this.#text + chunk).split(PROMPT);
     this.#text = answers.pop()!;
     for (const answer of answers) this.#waiting.shift()?.(answer.trim());
-    if (this.#text.length > ANSWER_CHARS_MAX) this.#fail('the response is too long');
+    if (this.#text.length > ANSWER_CHARS_MAX) this.#fail('the response is too large');
   }
 }
 
@@ -138,7 +138,9 @@ async function addServers(session: Session, changes: readonly Change<'add'>[]): 
     if (/already exists/i.test(answer)) {
       const { weight, rest } = withoutWeight(change.parameters);
       if (draining.get(`${session.path} ${change.server}`) !== rest) {
-        throw new Error(`${change.server}: it still has connections, and returns with other parameters`);
+        throw new Error(
+          `${change.server}: cannot re-add the server with different parameters while it still has connections`,
+        );
       }
       return [moveStep(change.server, change.address), weightStep(change.server, weight), ...start];
     }

@@ -26,7 +26,8 @@ function nameFor(slot: Slot, files: Files): string {
   const isSplit = slot.separator !== '' && path.includes(slot.separator);
   if (!isTrusted && (isSplit || (slot.isForeign && !HARMLESS.test(path)))) {
     throw new Error(
-      `{{${slot.name}}} is inside a text for another program, which could misread the path ${JSON.stringify(path)}; make {{${slot.name}}} an argument of its own`,
+      `{{${slot.name}}} is inside a string passed to another command, which could misinterpret the path ` +
+        `${JSON.stringify(path)}; pass {{${slot.name}}} as a separate argument`,
     );
   }
   return slot.quotes.reduceRight((text, quote) => quote(text), path);

@@ -75,7 +75,7 @@ async function signalProcess(pidFile: string, signal: NodeJS.Signals): Promise<C
   const text = (await readFile(pidFile, 'utf8')).trim().split('\n')[0]!;
   const pid = /^\d+$/.test(text) ? Number(text) : 0;
   // Process 0 would mean our own process group, and 1 is init.
-  if (pid <= 1) throw new Error(`${pidFile} does not contain a process id`);
+  if (pid <= 1) throw new Error(`${pidFile} does not contain a valid process ID`);
   process.kill(pid, signal);
   return { ok: true, outcome: 'sent', output: '' };
 }
@@ -96,7 +96,7 @@ function post(url: URL, options: RequestOptions, timeoutMs: number): Promise<Com
       });
     });
     call.on('error', (error) => {
-      reject(error.name === 'AbortError' ? new Error(`no answer within ${timeoutMs / 1_000} s`) : error);
+      reject(error.name === 'AbortError' ? new Error(`no response within ${timeoutMs / 1_000} s`) : error);
     });
     call.end();
   });

@@ -32,7 +32,7 @@ async function probe(command: Command, timeoutMs: number, secrecy: Secrecy): Pro
     const result = shownResult(await runCommand(command, Math.max(1, endMs - performance.now())), secrecy);
     if (result.ok) return undefined;
     if (performance.now() + PROBE_PAUSE_MS >= endMs) {
-      return new Error(`the probe after the reload failed: ${failureText(commandText(command), result)}`);
+      return new Error(`the post-reload probe failed: ${failureText(commandText(command), result)}`);
     }
     await sleep(PROBE_PAUSE_MS);
   }
@@ -51,7 +51,7 @@ export async function reload(
 ): Promise<Error | undefined> {
   const { log, hooks, stopping } = settings;
   const forget = onAbort(stopping, () =>
-    log.info({ command: text }, 'waiting for the reload command; a second signal ends it'),
+    log.info({ command: text }, 'waiting for the reload command to finish; send a second signal to terminate it'),
   );
   const result = await act(Math.max(...steps.map(({ timeoutMs }) => timeoutMs)));
   let error = result.ok ? undefined : new Error(failureText(text, shownResult(result, settings)));

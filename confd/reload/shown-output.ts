@@ -9,7 +9,7 @@ export interface Secrecy {
   readonly hasSecrets: boolean;
 }
 
-const HIDDEN = '(output hidden, because it may quote a secret)';
+const HIDDEN = '(output hidden because it may contain a secret)';
 
 export function shownOutput(output: string, { hasSecrets }: Secrecy): string {
   return hasSecrets && output.trim() !== '' ? HIDDEN : output;

@@ -95,7 +95,10 @@ export class SupervisedChild {
     if (ranMs > RESTART_MAX_MS) this.#pauseMs = RESTART_MIN_MS;
     const pauseMs = this.#pauseMs;
     this.#pauseMs = Math.min(pauseMs * 2, RESTART_MAX_MS);
-    this.log.error({ command: commandText(this.#command), outcome, pauseMs }, 'the service has exited; restarting it');
+    this.log.error(
+      { command: commandText(this.#command), outcome, pauseMs },
+      'the child process exited; restarting it',
+    );
     this.#timer = setTimeout(() => {
       this.#start().catch((error: unknown) => this.#startAgain(messageOf(error), 0));
     }, pauseMs);

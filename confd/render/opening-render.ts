@@ -16,9 +16,9 @@ import type { NameCache } from '../templates/name-lookups.ts';
 import type { CompiledTemplate, RenderMoment } from '../templates/template-engine.ts';
 import { outsideKeys } from './outside-keys.ts';
 
-const NOT_SHOWN = Buffer.from('(hidden: the template works only with its secrets opened)\n');
+const NOT_SHOWN = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
 const SECRET_OUTSIDE =
-  'the template reads a path that keys does not include; it is hidden, because it may have a secret';
+  'the template reads a path that is not listed in "keys"; the path is hidden because it may contain a secret';
 
 export class OpeningRender {
   readonly #resource: TemplateResource;
@@ -96,7 +96,7 @@ export class OpeningRender {
     if (sealed === undefined) return error;
     if (sealed instanceof Error && sealed.message === error.message) return sealed;
     const place = (error instanceof TemplateError ? error.place : undefined) ?? this.#resource.src;
-    return new Error(`${place}: the reason is hidden, because it may quote a secret`);
+    return new Error(`${place}: error details are hidden because they may contain a secret`);
   }
 
   #open(key: string, value: string): string {

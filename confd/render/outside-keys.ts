@@ -32,11 +32,11 @@ export function outsideKeys(resource: TemplateResource, reader: Reader): string 
   if (first === undefined) return undefined;
   const named = paths.slice(0, NAMED_MAX).join(', ');
   const more = paths.length > NAMED_MAX ? ` and ${paths.length - NAMED_MAX} more` : '';
-  let remedy = `add ${JSON.stringify(reader.outside.get(first))} to keys`;
-  if (!first.startsWith('/')) remedy = 'begin the path with "/"';
+  let remedy = `add ${JSON.stringify(reader.outside.get(first))} to "keys"`;
+  if (!first.startsWith('/')) remedy = 'start the path with "/"';
   else if (prefix !== '' && inScope(prefix, first))
-    remedy = `leave out the prefix ${prefix}, which is taken off all keys`;
-  return `the template reads ${named}${more}, which keys does not include, so it finds nothing there: ${remedy}`;
+    remedy = `omit the prefix ${prefix}, which is stripped from all keys`;
+  return `the template reads ${named}${more}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
 }
 
 /** Does the same for the paths that are written literally in the text of a template, without a render. */

@@ -360,7 +360,7 @@ export class Renderer {
       if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
       this.#sets.delete(id);
       leaving.push(group.remove(set));
-      this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource redefined');
+      this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
     await Promise.all(leaving);
     const added = resources.filter(({ id }) => !this.#sets.has(id)).map((resource) => this.#add(resource, mirror));

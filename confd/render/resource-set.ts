@@ -217,12 +217,12 @@ export class ResourceSet implements Reloadable {
       const changes = before === undefined || after === undefined ? undefined : serverChanges(before, after);
       if (changes === undefined) return false;
       await changeServers(haproxySocket, changes);
-      this.#settings.log.info({ dest, servers: changes.length }, 'servers changed in the running HAProxy');
+      this.#settings.log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
       this.#settings.hooks.onLiveChange?.(dest);
       return true;
     } catch (error) {
       const reason = shownOutput(messageOf(error), this.#settings);
-      this.#settings.log.warn({ dest, error: reason }, 'cannot change the running HAProxy; reloading it');
+      this.#settings.log.warn({ dest, error: reason }, 'cannot update HAProxy at runtime; falling back to a reload');
       return false;
     }
   }
@@ -274,7 +274,7 @@ export class ResourceSet implements Reloadable {
       return;
     }
     this.#refusals.refuseKeys(this.#contents, Date.now());
-    const message = `${error.message}; the previous files are back in use`;
+    const message = `${error.message}; rolled back to the previous files`;
     for (const unit of units) unit.fail('reload', new Error(message));
   }
 

@@ -17,7 +17,7 @@ import type { UnitSettings } from './unit-types.ts';
 
 /** Returns the error of a broken template whose last accepted version goes on. */
 export function earlierStays(error: unknown): Error {
-  return new Error(`${messageOf(error)}; the last version that worked stays in use`);
+  return new Error(`${messageOf(error)}; still using the last working version`);
 }
 
 export interface Rendered extends FileContent {

@@ -194,7 +194,10 @@ export class TemplateTargets implements KeyReader {
   #tellSealed(key: string | undefined): void {
     if (key === undefined || this.#toldSealed || this.#settings.keyFile !== undefined) return;
     this.#toldSealed = true;
-    this.#settings.log.warn({ file: this.resource.file }, `${key} stays sealed; to open it, give --secret-key-file`);
+    this.#settings.log.warn(
+      { file: this.resource.file },
+      `${key} is left encrypted; set --secret-key-file to decrypt it`,
+    );
   }
 
   /** Warns when none of the requested keys exist, which is often a wrong prefix. `min_keys` has its own message. */
@@ -205,7 +208,7 @@ export class TemplateTargets implements KeyReader {
     const wasEmpty = this.#toldEmpty;
     this.#toldEmpty = readable.every((scope) => (scope === '' ? tree.size === 0 : tree.node(scope) === undefined));
     if (wasEmpty || !this.#toldEmpty) return;
-    this.#settings.log.warn({ file }, `no keys below ${scopes.map((scope) => scope || '/').join(', ')}`);
+    this.#settings.log.warn({ file }, `no keys found under ${scopes.map((scope) => scope || '/').join(', ')}`);
   }
 
   /** Writes the names of all files to the list, before the first file is written. */
@@ -246,7 +249,7 @@ export class TemplateTargets implements KeyReader {
     const leaving = present.filter((name) => !names.has(name));
     try {
       guardKeys(this.resource, tree);
-      if (names.size > FILES_MAX) throw new GuardError(`for_each: more than ${FILES_MAX} names`);
+      if (names.size > FILES_MAX) throw new GuardError(`for_each: too many names; the limit is ${FILES_MAX}`);
       guardCount(this.resource, present.length, leaving.length);
     } catch (error) {
       this.#fail('guard', error);

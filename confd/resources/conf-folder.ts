@@ -56,7 +56,7 @@ async function skippedFiles(folder: string, names: readonly string[]): Promise<F
     const file = join(folder, name);
     const found = await stat(file).catch(() => undefined);
     if (found?.isFile())
-      warnings.push({ file, message: 'file skipped: the name of a template resource must end with .toml' });
+      warnings.push({ file, message: 'file skipped: template resource file names must end with .toml' });
   }
   return warnings;
 }
@@ -66,7 +66,7 @@ async function listFolder(folder: string): Promise<string[]> {
     return (await readdir(folder, { recursive: true })).sort();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    throw new Error(`${messageOf(error)}; --confdir is the folder that contains conf.d`, { cause: error });
+    throw new Error(`${messageOf(error)}; set --confdir to the directory that contains conf.d`, { cause: error });
   }
 }
 
@@ -112,7 +112,7 @@ export async function loadResources(settings: ConfFolderSettings): Promise<Loade
       dests.forEach((dest, index) => {
         const other = dests.indexOf(dest) < index ? file : targets.get(dest);
         if (other !== undefined) {
-          throw new ResourceError(file, `template.dest: ${dest} is already the target of ${other}`);
+          throw new ResourceError(file, `template.dest: ${dest} is already the destination of ${other}`);
         }
       });
       for (const dest of dests) targets.set(dest, file);
@@ -123,7 +123,7 @@ export async function loadResources(settings: ConfFolderSettings): Promise<Loade
   }
   const warnings = await skippedFiles(folder, all);
   if (resources.length === 0 && errors.length === 0)
-    warnings.push({ file: folder, message: 'no template resource found: there is nothing to render' });
+    warnings.push({ file: folder, message: 'no template resources found; nothing to render' });
   return { resources, errors, warnings };
 }
 
@@ -161,13 +161,14 @@ export async function watchFolders(
       if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) {
         log.warn(
           { error: messageOf(error) },
-          'cannot watch the configuration folder; changes apply at the next interval',
+          'cannot watch the configuration directory; changes will be picked up at the next interval',
         );
       } else if (!polls) {
         polls = true;
         log.warn(
           { error: messageOf(error) },
-          'no inotify instance is left, so the configuration folder is polled every second; raise the sysctl fs.inotify.max_user_instances',
+          'inotify instance limit reached; polling the configuration directory every second; raise the sysctl ' +
+            'fs.inotify.max_user_instances',
         );
         current = current.then((old) => old.close()).then(open);
       }

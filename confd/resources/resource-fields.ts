@@ -20,12 +20,14 @@ const command = z
   .transform((value) => (value === '' ? undefined : value));
 /** A command that runs after the file has been replaced. */
 const laterCommand = command.refine((value) => !hasPlaceholder(value, 'src'), {
-  message: '{{src}} is only for check_cmd; use {{dest}}, which has replaced the staged file by then',
+  message:
+    '{{src}} is only valid in check_cmd; use {{dest}}, because the staged file is already in place when this ' +
+    'command runs',
 });
 const duration = z.union([z.string(), z.number()]).transform((value, context) => {
   const ms = parseDuration(value, 's');
   if (ms !== undefined && ms > 0) return ms;
-  context.addIssue({ code: 'custom', message: 'must be a duration such as "30s", or seconds' });
+  context.addIssue({ code: 'custom', message: 'must be a duration such as "30s" or a number of seconds' });
   return z.NEVER;
 });
 const mode = z.union([
@@ -37,7 +39,7 @@ const id = z.int().min(0);
 const account = (find: (name: string) => number | undefined, what: string) =>
   z.union([z.string(), id]).transform((name): { id: number | undefined; missing: string } => ({
     id: typeof name === 'number' ? name : find(name),
-    missing: `there is no ${what} ${JSON.stringify(name)}`,
+    missing: `unknown ${what} ${JSON.stringify(name)}`,
   }));
 const share = z
   .string()
@@ -52,7 +54,7 @@ const backup = z
 const signal = z.string().transform((text, context) => {
   const name = `SIG${text.toUpperCase().replace(/^SIG/, '')}`;
   if (Object.hasOwn(constants.signals, name)) return name as NodeJS.Signals;
-  context.addIssue({ code: 'custom', message: `there is no signal ${JSON.stringify(text)}` });
+  context.addIssue({ code: 'custom', message: `unknown signal ${JSON.stringify(text)}` });
   return z.NEVER;
 });
 
@@ -63,7 +65,7 @@ const signal = z.string().transform((text, context) => {
 const reloadFields = {
   reload_cmd: laterCommand.optional(),
   reload_cmd_timeout: duration.optional(),
-  reload_url: z.url({ protocol: /^https?$/, error: 'must be an http or https address' }).optional(),
+  reload_url: z.url({ protocol: /^https?$/, error: 'must be an http or https URL' }).optional(),
   reload_pid_file: z.string().min(1).optional(),
   reload_container: z.string().min(1).optional(),
   exec_cmd: laterCommand.optional(),
@@ -104,7 +106,8 @@ export const Shared = z.object({
   check_cmd: command
     .refine((value) => !hasPlaceholder(value, 'src', 'dest'), {
       message:
-        '{{src}} and {{dest}} are only for the check_cmd of a template; write the paths of the files, which are in place when this check runs',
+        "{{src}} and {{dest}} are only valid in a template's check_cmd; use the destination paths instead, because " +
+        'the files are already in place when this check runs',
     })
     .optional(),
   check_cmd_timeout: duration.optional(),

@@ -92,10 +92,10 @@ function modeBits(text: string, value: string | number | undefined): number | un
   if (!isDecimal) return value;
   const digits = String(value);
   if (value > 0o777 && !/^[0-7]{3,4}$/.test(digits)) {
-    throw new Error(`mode: ${digits} is not an octal mode; write the permissions as text, such as "0644"`);
+    throw new Error(`mode: ${digits} is not an octal mode; use a quoted string such as "0644"`);
   }
   if (/^(?:400|440|444|500)$/.test(digits)) {
-    throw new Error(`mode: ${digits} is a decimal number; write "0${digits}" for an octal mode`);
+    throw new Error(`mode: ${digits} is a decimal number; use "0${digits}" for an octal mode`);
   }
   return value > 0o777 ? Number.parseInt(digits, 8) : value;
 }
@@ -112,7 +112,7 @@ function lowerNames(value: unknown): unknown {
 function unknownFields(table: Table, known: object, where = ''): string[] {
   return Object.keys(table)
     .filter((name) => !Object.hasOwn(known, name))
-    .map((name) => `${where}${name}: unknown field; it has no effect`);
+    .map((name) => `${where}${name}: unknown field ignored`);
 }
 
 export interface ResourceSettings {
@@ -144,9 +144,9 @@ function reloadAction(own: SharedFields): ReloadAction | undefined {
     exec_cmd: own.exec_cmd ? { kind: 'child', command: own.exec_cmd, signal: own.reload_signal } : undefined,
   };
   const [first, second] = Object.keys(actions).filter((name) => actions[name] !== undefined);
-  if (second !== undefined) throw new Error(`${second}: cannot be used together with ${first}; keep one way to reload`);
+  if (second !== undefined) throw new Error(`${second}: cannot be combined with ${first}; choose one reload method`);
   if (own.reload_signal !== undefined && !/^(?:reload_pid_file|reload_container|exec_cmd)$/.test(first ?? '')) {
-    throw new Error('reload_signal: needs reload_pid_file, reload_container or exec_cmd');
+    throw new Error('reload_signal: requires reload_pid_file, reload_container or exec_cmd');
   }
   return first === undefined ? undefined : actions[first];
 }
@@ -154,7 +154,7 @@ function reloadAction(own: SharedFields): ReloadAction | undefined {
 function reloadSteps(own: SharedFields): ReloadSteps {
   const action = reloadAction(own);
   for (const name of ['probe_cmd', 'rollback', 'haproxy_socket'] as const) {
-    if (own[name] && action === undefined) throw new Error(`${name}: needs a way to reload, such as reload_cmd`);
+    if (own[name] && action === undefined) throw new Error(`${name}: requires a reload method, such as reload_cmd`);
   }
   return {
     action,
@@ -215,7 +215,7 @@ class ResourceFile {
       const field = RELOAD_FIELDS.find((name) => (own as Table)[name] !== undefined);
       if (field !== undefined) {
         throw this.#error(
-          `${place(index)}${field}: move this field above the templates, where the file has its common fields`,
+          `${place(index)}${field}: this field applies to all templates in the file; move it above the first template`,
         );
       }
     });
@@ -273,7 +273,7 @@ class ResourceFile {
     }
     for (const name of ['reload_cmd', 'exec_cmd', 'probe_cmd'] as const) {
       if (!hasPlaceholder(own[name], 'dest')) continue;
-      throw new Error(`${name}: {{dest}} cannot be used here, because several files share one reload`);
+      throw new Error(`${name}: {{dest}} cannot be used here because several files share one reload`);
     }
     return steps;
   }
@@ -281,22 +281,23 @@ class ResourceFile {
   #account(field: 'owner' | 'group', account: z.output<typeof Template>['owner']): number | undefined {
     if (account === undefined || account.id !== undefined) return account?.id;
     if (!this.#settings.preview) throw new Error(`${field}: ${account.missing}`);
-    this.#warnings.push(`${field}: ${account.missing} on this machine`);
+    this.#warnings.push(`${field}: ${account.missing} on this host`);
     return undefined;
   }
 
   #outputFormat(name: string | undefined): Format | undefined {
     if (name === undefined) return undefined;
     const format = formatOf(`.${name}`);
-    if (format === undefined) this.#warnings.push(`output_format: only json, yaml and toml are checked, not ${name}`);
+    if (format === undefined)
+      this.#warnings.push(`output_format: ${name} is not validated; only json, yaml and toml are supported`);
     return format;
   }
 
   #template(own: z.output<typeof Template>, index: number): TemplateResource {
-    if (own.uid !== undefined && own.owner !== undefined) throw new Error('owner: cannot be used together with uid');
-    if (own.gid !== undefined && own.group !== undefined) throw new Error('group: cannot be used together with gid');
+    if (own.uid !== undefined && own.owner !== undefined) throw new Error('owner: cannot be combined with uid');
+    if (own.gid !== undefined && own.group !== undefined) throw new Error('group: cannot be combined with gid');
     if (own.for_each !== undefined && !NAME_PLACE.test(own.dest)) {
-      throw new Error('dest: must contain {{name}} if for_each is set, so that each file has its own path');
+      throw new Error('dest: must contain {{name}} when for_each is set, so that each file has a unique path');
     }
     const { templateDir, environment } = this.#settings;
     const prefix = effectivePrefix(this.#settings.prefix, own.prefix, own.prefix_mode ?? this.#settings.prefixMode);

@@ -26,7 +26,7 @@ export function checkFormat({ outputFormat }: TemplateResource, content: Buffer,
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     const reason = hasSecret
-      ? `line ${error.line}; the reason is hidden, because it may quote a secret`
+      ? `line ${error.line}; error details are hidden because they may contain a secret`
       : error.message;
     throw new CheckError(`the output is not valid ${outputFormat.toUpperCase()}: ${reason}`);
   }

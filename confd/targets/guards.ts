@@ -19,7 +19,8 @@ export function guardSize(resource: TemplateResource, before: Buffer | undefined
   const size = after?.length ?? 0;
   if (size >= before.length * (1 - maxShrink)) return;
   throw new GuardError(
-    `the file would shrink from ${before.length} to ${size} bytes, but max_shrink allows ${percent(maxShrink)}; raise it to accept this change`,
+    `the file would shrink from ${before.length} to ${size} bytes, but max_shrink allows only ` +
+      `${percent(maxShrink)}; raise max_shrink to accept this change`,
   );
 }
 
@@ -32,21 +33,22 @@ const hasText = (content: Buffer | undefined): boolean =>
  */
 export function guardContent(before: Buffer | undefined, after: Buffer | undefined, outside: string | undefined): void {
   if (outside === undefined || after === undefined || hasText(after) || !hasText(before)) return;
-  throw new GuardError(`the file would lose all of its content: ${outside}`);
+  throw new GuardError(`the file would become empty: ${outside}`);
 }
 
 /** Throws if a larger share of the files of a `for_each` would be removed than allowed. */
 export function guardCount({ maxShrink }: TemplateResource, present: number, leaving: number): void {
   if (leaving <= present * maxShrink) return;
   throw new GuardError(
-    `${leaving} of ${present} files would be removed, but max_shrink allows ${percent(maxShrink)}; raise it to accept this change`,
+    `${leaving} of ${present} files would be removed, but max_shrink allows only ${percent(maxShrink)}; raise ` +
+      'max_shrink to accept this change',
   );
 }
 
 /** Throws if a scope has fewer keys than required. */
 export function guardKeys({ minKeys, scopes, variables }: TemplateResource, tree: KeyTree): void {
   if (minKeys === 0) return;
-  if (scopes.length === 0) throw new GuardError(`min_keys requires ${minKeys} keys, but keys names no path`);
+  if (scopes.length === 0) throw new GuardError(`min_keys requires ${minKeys} keys, but "keys" lists no paths`);
   for (const scope of scopes) {
     let found = 0;
     for (const _key of tree.keysUnder(scope)) if (++found === minKeys) break;

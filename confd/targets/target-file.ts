@@ -213,7 +213,9 @@ export class TargetFile {
   #modeForSecrets({ mode }: TargetState): number {
     if (mode === undefined) return OWNER_ONLY;
     if ((mode & OTHERS) !== 0) {
-      const text = 'the file has a secret, so other users lose their access; set owner, group or mode in the resource';
+      const text =
+        'the file contains a secret, so its permissions for other users are removed; set owner, group or mode in ' +
+        'the resource';
       this.#settings.log.warn({ dest: this.#dest }, text);
     }
     return mode & ~OTHERS;

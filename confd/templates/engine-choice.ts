@@ -118,16 +118,16 @@ export function chooseEngine(text: string, isGo: boolean): Engine {
 
 /** Returns why both languages print the text differently, or undefined if they print the same. */
 export function difference(text: string): string | undefined {
-  if (text.includes('\\\\{{')) return 'two backslashes before {{ print one in Handlebars and two in Go';
+  if (text.includes('\\\\{{')) return 'two backslashes before {{ render as one in Handlebars but as two in Go';
   const calls = plainCalls(text) ?? [];
   if (calls.some(({ path }) => LIST_CALLS.has((path as hbs.AST.PathExpression).original))) {
-    return 'lists print with commas in Handlebars and in brackets in Go';
+    return 'lists render comma-separated in Handlebars but in brackets in Go';
   }
   const hasEscape = (expression: Expression): boolean =>
     isCall(expression)
       ? expression.params.some(hasEscape)
       : expression.type === 'StringLiteral' && (expression as hbs.AST.StringLiteral).value.includes('\\');
   return calls.some((call) => hasEscape(call as Expression))
-    ? 'a backslash inside a string is text in Handlebars and an escape such as \\n in Go'
+    ? 'a backslash in a string is literal in Handlebars but starts an escape sequence such as \\n in Go'
     : undefined;
 }

@@ -43,14 +43,14 @@ export function printf(format: unknown, ...values: unknown[]): string {
     for (const size of [width, precision]) if (size === '*') verbs.push('d');
     verbs.push(verb);
   }
-  if (verbs.length > values.length) throw new HelperError('printf: fewer arguments than verbs');
-  if (verbs.length < values.length) throw new HelperError('printf: more arguments than verbs');
+  if (verbs.length > values.length) throw new HelperError('printf: too few arguments for the format string');
+  if (verbs.length < values.length) throw new HelperError('printf: too many arguments for the format string');
   const given = values.map((value, index) => suited(value, verbs[index]!));
   try {
     const printed = printFormat(textToByteString(text), given, renderBudget());
     const mistake = /%!(.)\((?!BAD)/.exec(printed);
     if (mistake !== null && !text.includes('%!') && !values.some((value) => String(value).includes('%!'))) {
-      throw new HelperError(`printf: a value cannot be printed with %${mistake[1]}`);
+      throw new HelperError(`printf: an argument cannot be formatted with %${mistake[1]}`);
     }
     return byteStringToText(printed);
   } catch (error) {

@@ -27,7 +27,7 @@ export function expectFlat(text: string): string {
     }
     if (depth + parentheses(tag) > NESTING_MAX) {
       const line = text.slice(0, index).split('\n').length;
-      throw new Error(`line ${line}: more than ${NESTING_MAX} nested blocks or parentheses`);
+      throw new Error(`line ${line}: blocks or parentheses are nested more than ${NESTING_MAX} levels deep`);
     }
   }
   return text;

@@ -270,7 +270,8 @@ function withoutObjects(output: string): string {
   if (at < 0) return output;
   const line = output.slice(0, at).split('\n').length;
   throw new HelperError(
-    `an object cannot be printed (line ${line} of the output); print its fields, as in {{#json (getv "/key")}}{{name}}{{/json}}`,
+    `cannot print an object (line ${line} of the output); print its fields instead, for example {{#json (getv ` +
+      '"/key")}}{{name}}{{/json}}',
   );
 }
 

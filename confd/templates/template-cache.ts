@@ -85,7 +85,7 @@ export class TemplateCache {
     const emptied = cached && contents.emptied(cached.contents);
     if (emptied !== undefined) {
       const file = emptied === '' ? path : join(this.#folder, emptied);
-      throw new TemplateError(`${file}: the file has lost its content; if that is intended, leave a line break in it`);
+      throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
     const { main, partials, included } = contents;
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
@@ -138,7 +138,7 @@ export class TemplateCache {
     const waiting = [main];
     const keep = (files: Map<string, Buffer>, name: string, content: Buffer): void => {
       if (partials.size + included.size === PARTIALS_MAX) {
-        throw new TemplateError(`${path}: more than ${PARTIALS_MAX} partials`);
+        throw new TemplateError(`${path}: too many partials; the limit is ${PARTIALS_MAX}`);
       }
       files.set(name, content);
       waiting.push(content);

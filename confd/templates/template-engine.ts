@@ -33,7 +33,7 @@ const LANGUAGE = { go: 'a Go template', handlebars: 'Handlebars' } as const;
 function refuseWideText(path: string, bytes: Buffer): void {
   const mark = bytes.subarray(0, 2).toString('hex');
   if (mark === 'fffe' || mark === 'feff' || bytes.includes('{\0{')) {
-    throw new TemplateError(`${path}: the file is UTF-16 text; save it as UTF-8`);
+    throw new TemplateError(`${path}: the file is encoded as UTF-16; save it as UTF-8`);
   }
 }
 
@@ -46,7 +46,8 @@ function withHint<T>(engine: Engine, run: () => T): T {
   } catch (error) {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
     const other = engine === 'go' ? 'handlebars' : 'go';
-    const hint = `(read as ${LANGUAGE[engine]}; if it is ${LANGUAGE[other]}, write engine = "${other}" in the resource)`;
+    const hint =
+      `(parsed as ${LANGUAGE[engine]}; ` + `if it is ${LANGUAGE[other]}, set engine = "${other}" in the resource)`;
     throw new TemplateError(`${error.message} ${hint}`, { cause: error, place: error.place });
   }
 }
@@ -87,7 +88,8 @@ export function compileTemplate(
       warning:
         differs === undefined
           ? undefined
-          : `both template languages can read this file, and it is read as Handlebars: ${differs}; write engine = "go" or "handlebars" in the resource`,
+          : `this file is valid in both template languages and is parsed as Handlebars: ${differs}; set engine = ` +
+            '"go" or "handlebars" in the resource',
       render: (keys, moment) => textToBytes(withHint(chosen, () => template.render(keys, moment))),
     };
   }

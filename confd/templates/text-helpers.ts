@@ -23,7 +23,7 @@ export type HelperFunction = (...args: unknown[]) => unknown;
 export function textArgument(name: string, value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-  throw new HelperError(`${name}: expected a string, not ${value === null ? 'null' : typeof value}`);
+  throw new HelperError(`${name}: expected a string, got ${value === null ? 'null' : typeof value}`);
 }
 
 function integer(name: string, value: unknown): number {
@@ -74,10 +74,10 @@ function parseJson(name: string, value: unknown, kind: 'object' | 'array'): unkn
     parsed = JSON.parse(textArgument(name, value));
   } catch {
     // The message of JSON.parse quotes the text, which may be a secret.
-    throw new HelperError(`${name}: the text is not JSON`);
+    throw new HelperError(`${name}: the value is not valid JSON`);
   }
   const found = Array.isArray(parsed) ? 'array' : typeof parsed;
-  if (parsed === null || found !== kind) throw new HelperError(`${name}: the JSON is not an ${kind}`);
+  if (parsed === null || found !== kind) throw new HelperError(`${name}: the JSON value is not an ${kind}`);
   return bare(parsed);
 }
 
@@ -126,13 +126,13 @@ function goReplace(text: string, old: string, by: string, count: number): string
 function parseBool(value: unknown): boolean {
   const parsed = parseGoBoolean(textArgument('parseBool', value));
   if (parsed !== undefined) return parsed;
-  throw new HelperError('parseBool: the text is neither true nor false');
+  throw new HelperError('parseBool: the value is not a valid boolean');
 }
 
 function base64Decode(value: unknown): string {
   const text = textArgument('base64Decode', value).replace(/[\r\n]/g, '');
   const bytes = Buffer.from(text, 'base64');
-  if (bytes.toString('base64') !== text) throw new HelperError('base64Decode: the text is not base64');
+  if (bytes.toString('base64') !== text) throw new HelperError('base64Decode: the value is not valid base64');
   return bytesToText(bytes);
 }
 
@@ -146,13 +146,13 @@ function divide(name: 'div' | 'mod', a: unknown, b: unknown): number {
 function sequence(first: unknown, last: unknown): number[] {
   const from = integer('seq', first);
   const length = integer('seq', last) - from + 1;
-  if (length > SEQ_MAX) throw new HelperError(`seq: more than ${SEQ_MAX} numbers`);
+  if (length > SEQ_MAX) throw new HelperError(`seq: sequences are limited to ${SEQ_MAX} numbers`);
   renderBudget().spend(Math.max(0, length));
   return length <= 0 ? [] : Array.from({ length }, (_, i) => from + i);
 }
 
 function record(args: unknown[]): object {
-  if (args.length % 2 !== 0) throw new HelperError('map: names and values must come in pairs');
+  if (args.length % 2 !== 0) throw new HelperError('map: expected an even number of arguments (key-value pairs)');
   const entries: [string, unknown][] = [];
   for (let i = 0; i < args.length; i += 2) entries.push([textArgument('map', args[i]), args[i + 1]]);
   // If a name is given twice, the last value wins.

@@ -32,7 +32,7 @@ function matching<T>(name: string, run: (...texts: string[]) => T): (...args: un
 function indent(name: string, columns: unknown, value: unknown): string {
   const count = Number(columns);
   if (!Number.isInteger(count) || count < 0 || count > INDENT_MAX) {
-    throw new HelperError(`${name}: expected a number of spaces up to ${INDENT_MAX}`);
+    throw new HelperError(`${name}: expected a number of spaces from 0 to ${INDENT_MAX}`);
   }
   const lines = textArgument(name, value).split('\n');
   renderBudget().make(lines.reduce((length, line) => length + line.length + count + 1, 0));

@@ -30,10 +30,10 @@ const CASES: Readonly<Record<string, Case>> = {
   'a key that does not exist': { good: go, broken: ['main', `{{getv "/up/typo"}}${LIST}`], says: /\/up\/typo/ },
   'UTF-16 text': { good: go, broken: ['main', '{\0{\0x\0}\0}\0'], says: /UTF-16/ },
   'a deleted file': { good: go, broken: ['main', undefined], says: /ENOENT/ },
-  'a file without content': { good: go, broken: ['main', ''], says: /main: the file has lost its content/ },
+  'a file without content': { good: go, broken: ['main', ''], says: /main: the file is now empty/ },
   'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], says: /part:1/ },
   'a deleted included file': { good: withInclude, broken: ['part', undefined], says: /no file "part"/ },
-  'an included file without content': { good: withInclude, broken: ['part', ''], says: /part: the file has lost/ },
+  'an included file without content': { good: withInclude, broken: ['part', ''], says: /part: the file is now empty/ },
   'a broken partial': { good: withPartial, broken: ['part', '{{#if}}'], says: /part/ },
   'a deleted partial': { good: withPartial, broken: ['part', undefined], says: /partial part not found/ },
 };
@@ -58,7 +58,7 @@ describe('a template that turns bad', () => {
     const [name, text] = broken;
     await write(name, text);
     await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(says);
-    expect(renderer.status()[0]?.error?.message).toContain('the last version that worked stays in use');
+    expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
     expect(renderer.status()[0]?.state).toBe('failed');
     await shop.client.delete('/up/b');
     await expect.poll(() => servers()).toEqual(['server 1;']);
@@ -81,19 +81,19 @@ describe('a template that turns bad', () => {
     await expect.poll(() => servers()).toEqual(['server 1;', 'server 2;']);
     await write('main', `bad\n${LIST}`);
     await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('check');
-    expect(renderer.status()[0]?.error?.message).toContain('the last version that worked stays in use');
+    expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
     await shop.client.delete('/up/b');
     await expect.poll(() => shop.lines('f')).toEqual(['server 1;']);
     // Neither version passes with this value, so the file stays as it is.
     await shop.put({ '/up/c': 'bad' });
-    await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('stays in use');
+    await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
     expect(shop.lines('f')).toEqual(['server 1;']);
     await shop.put({ '/up/c': '3' });
     await expect.poll(() => shop.lines('f')).toEqual(['server 1;', 'server 3;']);
     await write('main', `good\n${LIST}`);
     await expect.poll(() => shop.lines('f')).toEqual(['good', 'server 1;', 'server 3;']);
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-    expect(errors.filter((error) => error.includes('stays in use')).length).toBeLessThanOrEqual(2);
+    expect(errors.filter((error) => error.includes('last working version')).length).toBeLessThanOrEqual(2);
   });
 
   it('keeps its last good version while its output is invalid in the output_format', async () => {
@@ -107,7 +107,7 @@ describe('a template that turns bad', () => {
     await shop.put({ '/up/a': '2' });
     await expect.poll(() => shop.read('f')).toBe('{"a": 2}');
     await shop.put({ '/up/a': 'two words' });
-    await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('stays in use');
+    await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
     expect(shop.read('f')).toBe('{"a": 2}');
   });
 
@@ -146,9 +146,7 @@ describe('a template that turns bad', () => {
       const renderer = shop.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       await write('main', `bad\n${LIST}`);
-      await expect
-        .poll(() => renderer.status()[0]?.error?.message)
-        .toContain('the last version that worked stays in use');
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('still using the last working version');
       expect(renderer.status()[0]?.error?.stage).toBe('reload');
       for (const value of ['2', '3']) {
         await shop.put({ '/up/a': value });
@@ -202,7 +200,7 @@ describe('a template that turns bad', () => {
       await write('main', `bad\n${LIST}`);
       await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('reload');
       await shop.put({ '/up/a': 'bad' });
-      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('the previous files are back in use');
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
       const before = shop.reloads.length;
       let passes = 0;
       await expect.poll(() => passes++).toBeGreaterThan(10);
@@ -227,9 +225,7 @@ describe('a template that turns bad', () => {
     const both = () => [shop.read('main'), shop.read('other')];
     await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
     await write('other', 'bad {{getv "/up/a"}}');
-    await expect
-      .poll(() => renderer.status()[1]?.error?.message)
-      .toContain('the last version that worked stays in use');
+    await expect.poll(() => renderer.status()[1]?.error?.message).toContain('still using the last working version');
     await write('main', 'new {{getv "/up/a"}}');
     await shop.put({ '/up/a': '2' });
     await expect.poll(both).toEqual(['old 2', 'old 2']);
@@ -297,7 +293,7 @@ describe('a template that turns bad', () => {
     await shop.put({ '/up/a': '3' });
     await expect.poll(() => servers()).toEqual(['server 3;']);
     await shop.resource('r', '[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/down"]');
-    await expect.poll(() => second.status()[0]?.error?.message).not.toContain('stays in use');
+    await expect.poll(() => second.status()[0]?.error?.message).not.toContain('last working version');
     expect(servers()).toEqual(['server 3;']);
     expect(existsSync(shop.out('f'))).toBe(true);
   });

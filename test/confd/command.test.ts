@@ -92,7 +92,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
       expect(await confd([...login, '-srv-domain', 'example.com', '-scheme', 'http'], io)).toMatchObject({ code: 0 });
       expect(content()).toBe('/app/a=1 ');
       const none = await confd([...login, '-srv-record', '_none._tcp.example.com'], io);
-      expect(none).toMatchObject({ code: 1, said: expect.stringContaining('SRV records of _none._tcp.example.com') });
+      expect(none).toMatchObject({ code: 1, said: expect.stringContaining('SRV records for _none._tcp.example.com') });
     });
   });
 

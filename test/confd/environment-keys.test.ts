@@ -57,9 +57,9 @@ describe('`keys` with the environment as a source', () => {
     const template = '{{getv "/db/port" "5432"}}{{range gets "/db/replicas/*"}}{{end}}';
     const fields = 'keys = ["DB_HOST", "DB_PORT", "DB_REPLICAS_A"]';
     expect(await render(template, fields)).toBe('0 5432');
-    expect(await render(template, fields, '--check-config')).toBe('0 1 template: no error found\n');
+    expect(await render(template, fields, '--check-config')).toBe('0 1 template: no errors found\n');
     expect(warnings).toEqual([]);
     expect(await render('{{getv "/port" "5432"}}', fields)).toBe('0 5432');
-    expect(warnings).toEqual([expect.stringContaining('add "/port" to keys')]);
+    expect(warnings).toEqual([expect.stringContaining('add "/port" to "keys"')]);
   });
 });

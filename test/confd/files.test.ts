@@ -90,9 +90,9 @@ describe('template resources', () => {
     const resource = parsed('description = "main"\nreload_command = "x"\nmin_reload_interval = "5s"\n[other]\na = 1');
     expect(resource.reload.minIntervalMs).toBe(5_000);
     expect(resource.warnings).toEqual([
-      'other: unknown field; it has no effect',
-      'template.description: unknown field; it has no effect',
-      'template.reload_command: unknown field; it has no effect',
+      'other: unknown field ignored',
+      'template.description: unknown field ignored',
+      'template.reload_command: unknown field ignored',
     ]);
   });
 
@@ -149,7 +149,7 @@ describe('template resources', () => {
       { id: '/x/a.toml#1', together: false, dest: '/tmp/b' },
     ]);
     expect(resources[1]!.templates[0]!.mode).toBe(0o644);
-    expect(resources[0]!.warnings).toEqual(['template 2.note: unknown field; it has no effect']);
+    expect(resources[0]!.warnings).toEqual(['template 2.note: unknown field ignored']);
   });
 
   it('form a group if the file has fields above them', () => {
@@ -166,24 +166,27 @@ describe('template resources', () => {
   });
 
   it.each([
-    [`reload_cmd = "x"\n[[template]]\n${minimal}reload_cmd = "y"`, 'template 1.reload_cmd: move this field above'],
+    [
+      `reload_cmd = "x"\n[[template]]\n${minimal}reload_cmd = "y"`,
+      'template 1.reload_cmd: this field applies to all templates in the file; move it above',
+    ],
     [
       `check_cmd = "x {{src}}"\n[template]\n${minimal}`,
-      'check_cmd: {{src}} and {{dest}} are only for the check_cmd of a template',
+      "check_cmd: {{src}} and {{dest}} are only valid in a template's check_cmd",
     ],
     [`[[template]]\n${minimal}[[template]]\nsrc = "b"`, 'template 2.dest: '],
-    [`rollback = true\n[template]\n${minimal}`, '/x/a.toml: rollback: needs a way to reload'],
+    [`rollback = true\n[template]\n${minimal}`, '/x/a.toml: rollback: requires a reload method'],
     [
       `reload_cmd = "x {{dest}}"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/b"`,
-      'reload_cmd: {{dest}} cannot be used here, because several files',
+      'reload_cmd: {{dest}} cannot be used here because several files',
     ],
     [
       `reload_cmd = "x"\nprobe_cmd = "y {{.dest}}"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/b"`,
-      '/x/a.toml: probe_cmd: {{dest}} cannot be used here, because several files',
+      '/x/a.toml: probe_cmd: {{dest}} cannot be used here because several files',
     ],
     [
       `[template]\nsrc = "a"\ndest = "/tmp/{{name}}"\nfor_each = "/a"\nexec_cmd = "x {{dest}}"`,
-      'template.exec_cmd: {{dest}} cannot be used here, because several files',
+      'template.exec_cmd: {{dest}} cannot be used here because several files',
     ],
   ])('refuse %j', (text, message) => {
     expect(() => resourcesOf(text)).toThrow(message);
@@ -206,27 +209,27 @@ describe('template resources', () => {
     ['mode = "888"', /\/x\/a\.toml: template\.mode: /],
     ['mode = "0644x"', /template\.mode/],
     ['uid = -1', /template\.uid/],
-    ['owner = "no-such-user"', /template\.owner: there is no user "no-such-user"/],
+    ['owner = "no-such-user"', /template\.owner: unknown user "no-such-user"/],
     ['group = "no-such-group"', /template\.group/],
-    ['owner = "root"\nuid = 0', /template\.owner: cannot be used together with uid/],
+    ['owner = "root"\nuid = 0', /template\.owner: cannot be combined with uid/],
     ['keys = "/a"', /template\.keys/],
-    ['mode = 400', /template\.mode: 400 is a decimal number; write "0400"/],
-    ['mode = 888', /template\.mode: 888 is not an octal mode; write the permissions as text, such as "0644"/],
+    ['mode = 400', /template\.mode: 400 is a decimal number; use "0400"/],
+    ['mode = 888', /template\.mode: 888 is not an octal mode; use a quoted string such as "0644"/],
     ['check_cmd = []', /template\.check_cmd/],
     ['check_cmd_timeout = "soon"', /template\.check_cmd_timeout: must be a duration/],
     ['reload_cmd_timeout = 0', /template\.reload_cmd_timeout/],
-    ['reload_cmd = "x {{.src}}"', /template\.reload_cmd: \{\{src\}\} is only for check_cmd/],
-    ['exec_cmd = ["x", "{{src}}"]', /template\.exec_cmd: \{\{src\}\} is only for check_cmd/],
-    ['reload_cmd = "x"\nprobe_cmd = "x {{ src }}"', /template\.probe_cmd: \{\{src\}\} is only for check_cmd/],
+    ['reload_cmd = "x {{.src}}"', /template\.reload_cmd: \{\{src\}\} is only valid in check_cmd/],
+    ['exec_cmd = ["x", "{{src}}"]', /template\.exec_cmd: \{\{src\}\} is only valid in check_cmd/],
+    ['reload_cmd = "x"\nprobe_cmd = "x {{ src }}"', /template\.probe_cmd: \{\{src\}\} is only valid in check_cmd/],
     ['prefix_mode = "both"', /template\.prefix_mode/],
     ['max_shrink = "half"', /template\.max_shrink: must be a percentage such as "50%"/],
     ['backup = 1000', /template\.backup: must be true, false or a number up to 100/],
-    ['probe_cmd = "x"', /template\.probe_cmd: needs a way to reload/],
-    ['reload_cmd = "x"\nreload_url = "http://x/"', /template\.reload_url: cannot be used together with reload_cmd/],
-    ['reload_url = "file:///x"', /template\.reload_url: must be an http or https address/],
-    ['reload_pid_file = "/x"\nreload_signal = "LOUD"', /template\.reload_signal: there is no signal "LOUD"/],
-    ['reload_cmd = "x"\nreload_signal = "HUP"', /template\.reload_signal: needs reload_pid_file/],
-    ['for_each = "/a"', /template\.dest: must contain \{\{name\}\} if for_each is set/],
+    ['probe_cmd = "x"', /template\.probe_cmd: requires a reload method/],
+    ['reload_cmd = "x"\nreload_url = "http://x/"', /template\.reload_url: cannot be combined with reload_cmd/],
+    ['reload_url = "file:///x"', /template\.reload_url: must be an http or https URL/],
+    ['reload_pid_file = "/x"\nreload_signal = "LOUD"', /template\.reload_signal: unknown signal "LOUD"/],
+    ['reload_cmd = "x"\nreload_signal = "HUP"', /template\.reload_signal: requires reload_pid_file/],
+    ['for_each = "/a"', /template\.dest: must contain \{\{name\}\} when for_each is set/],
     ['keys = [', /\/x\/a\.toml: line \d+: /],
   ])('refuse %j, naming file and field', (body, message) => {
     expect(() => parsed(body)).toThrow(ResourceError);
@@ -251,7 +254,7 @@ describe('template resources', () => {
     expect(loaded.resources.map((resource) => resource.templates[0]!.dest)).toEqual(['/tmp/a', '/tmp/b']);
     expect(loaded.errors.map((error) => error.message)).toEqual([
       expect.stringContaining(`${folder}/conf.d/bad.toml: `),
-      `${folder}/conf.d/same.toml: template.dest: /tmp/a is already the target of ${folder}/conf.d/a.toml`,
+      `${folder}/conf.d/same.toml: template.dest: /tmp/a is already the destination of ${folder}/conf.d/a.toml`,
     ]);
   });
 
@@ -586,7 +589,9 @@ describe('settings', () => {
       logLevel: 'debug',
       onetime: false,
     });
-    expect((await read([]))!.warnings).toEqual([`${folder}/confd.toml: table has no effect: it is for dynamodb`]);
+    expect((await read([]))!.warnings).toEqual([
+      `${folder}/confd.toml: table has no effect: it only applies to dynamodb`,
+    ]);
     const environment = { CONFD_PREFIX: '/env', CONFD_NODE: 'e:1,e:2', CONFD_WATCH: 'false', CONFD_INTERVAL: '' };
     expect(await read([], environment)).toMatchObject({
       prefix: '/env',
@@ -643,8 +648,8 @@ describe('settings', () => {
   it.each([
     [['--nosuch'], 'unknown flag --nosuch'],
     [['extra'], 'unexpected argument "extra"'],
-    [['--interval'], '--interval needs a value: interval for polling'],
-    [['--interval', '0'], '"0" for flag --interval: must be above 0'],
+    [['--interval'], '--interval needs a value: interval between polls'],
+    [['--interval', '0'], '"0" for flag --interval: must be greater than 0'],
     [['--wait', '5s:1s'], '"5s:1s" for flag --wait: must be a delay'],
     [['--watch=perhaps'], '"perhaps" for flag --watch: must be true or false'],
     [['--backend', 'consul'], '--backend: "consul" is not supported'],

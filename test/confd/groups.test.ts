@@ -95,7 +95,7 @@ describe('a rollback', () => {
     const renderer = shop.start();
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     await shop.put({ '/app/a': 'bad' });
-    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('; the previous files are back in use');
+    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('; rolled back to the previous files');
     expect(shop.read('x')).toBe('good 1');
     expect(await shop.files()).toEqual(['log', 'x']);
     await shop.put({ '/app/a': 'good 2' });
@@ -112,7 +112,7 @@ describe('a rollback', () => {
     const renderer = shop.start();
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     await shop.put({ '/app/a': 'bad' });
-    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('the probe after the reload failed: grep');
+    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('the post-reload probe failed: grep');
     expect([shop.read('x'), shop.read('service')]).toEqual(['good', 'good']);
     expect(shop.reloads.map((event) => event.ok)).toEqual([true, false, true]);
   });
@@ -137,7 +137,7 @@ describe('a rollback', () => {
     await writeFile(shop.out('x'), 'good');
     await writeFile(shop.out('.x.roster-previous'), 'good but old');
     const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('the previous files are back');
+    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
     expect(shop.read('x')).toBe('good');
   });
 
@@ -150,7 +150,7 @@ describe('a rollback', () => {
     await writeFile(shop.out('.x.roster-previous'), 'good');
     await writeFile(shop.out('.x.roster-pending'), '');
     const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('the previous files are back');
+    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
     expect(shop.read('x')).toBe('good');
     expect(await shop.files()).toEqual(['x']);
   });
@@ -278,7 +278,7 @@ describe('for_each', () => {
     await resource(`check_cmd = '''cd OUT; awk 'BEGIN { exit "{{src}}" == "" }' '''`);
     expect(await shop.renderer().once(new AbortController().signal)).toBeGreaterThan(0);
     expect(shop.failures.map(({ message }) => message)).toContainEqual(
-      expect.stringContaining('{{src}} is inside a text for another program'),
+      expect.stringContaining('{{src}} is inside a string passed to another command'),
     );
     expect(await sites()).toEqual(['a.conf']);
     expect(await shop.files()).not.toContain('MARK');

@@ -62,7 +62,8 @@ it.skipIf(!namespacesAllowed())(
       await service(2);
       await expect.poll(() => readFile(join(folder, 'out'), 'utf8'), soon).toBe('second');
       await expect.poll(published, soon).toEqual(['10.0.0.1:2']);
-      for (const { errors } of [renderer, agent]) expect(errors.match(/no inotify instance is left/g)).toHaveLength(1);
+      for (const { errors } of [renderer, agent])
+        expect(errors.match(/inotify instance limit reached/g)).toHaveLength(1);
     } finally {
       for (const actor of [renderer, agent]) await actor.end('SIGTERM');
       client.close();

@@ -74,7 +74,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
   });
 
   it('--check-config reports the errors, without a store', async () => {
-    expect(await confd(['--check-config'])).toEqual({ code: 0, printed: '1 template: no error found\n' });
+    expect(await confd(['--check-config'])).toEqual({ code: 0, printed: '1 template: no errors found\n' });
     await resource('bad', '{{if}}', 'checkcmd = "true"\n');
     await writeFile(join(folder, 'conf.d', 'worse.toml'), '[template]\nsrc = "x"\n');
     const { code, printed } = await confd(['--check-config']);
@@ -87,8 +87,8 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
 
   it('names skipped files, a missing table and a wrong folder', async () => {
     const file = (name: string) => join(folder, 'conf.d', name);
-    const skipped = 'file skipped: the name of a template resource must end with .toml';
-    const none = 'no template resource found: there is nothing to render';
+    const skipped = 'file skipped: template resource file names must end with .toml';
+    const none = 'no template resources found; nothing to render';
     await rm(file('x.toml'));
     await mkdir(file('sub'));
     for (const name of ['web.conf', 'sub/web.tml', '.hidden', 'web.toml~', 'web.toml.bak'])
@@ -100,7 +100,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     ];
     expect(await confd(['--check-config'])).toEqual({
       code: 0,
-      printed: `${warnings.map((warning) => `warning: ${warning.file}: ${warning.message}\n`).join('')}0 templates: no error found\n`,
+      printed: `${warnings.map((warning) => `warning: ${warning.file}: ${warning.message}\n`).join('')}0 templates: no errors found\n`,
     });
     const said: object[] = [];
     const log = { ...silentLogger, warn: (fields: object, message: string) => void said.push({ ...fields, message }) };
@@ -113,7 +113,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     const wrong = await confd(['--check-config', '-confdir', join(folder, 'conf.d')]);
     expect(wrong).toEqual({
       code: 1,
-      printed: expect.stringMatching(/conf\.d\/conf\.d'; --confdir is the folder that contains conf\.d\n$/),
+      printed: expect.stringMatching(/conf\.d\/conf\.d'; set --confdir to the directory that contains conf\.d\n$/),
     });
   });
 
@@ -137,7 +137,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     await expect.poll(() => content('x'), soon).toBe('');
     stop.abort();
     await running;
-    expect(said).toEqual(['no keys below /prd/wbe/app']);
+    expect(said).toEqual(['no keys found under /prd/wbe/app']);
   });
 
   it('--stdout prints the files, writes none and runs no command', async () => {
@@ -197,7 +197,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     stop.abort();
     expect((await running).code).toBe(0);
     const afterStop = await confd(['status', '--listen', `127.0.0.1:${port}`]);
-    expect(afterStop).toMatchObject({ code: 1, printed: expect.stringContaining('no renderer answers') });
+    expect(afterStop).toMatchObject({ code: 1, printed: expect.stringContaining('cannot get the renderer status') });
   });
 
   it('reports that it is stale while the store is unreachable', async () => {
@@ -282,7 +282,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     expect(await confd(['-onetime', ...fromFile(), '--listen', 'nowhere'])).toMatchObject({ code: 2 });
     expect(await confd(['status'])).toMatchObject({
       code: 2,
-      printed: expect.stringContaining('status needs --listen'),
+      printed: expect.stringContaining('status requires --listen'),
     });
   });
 
@@ -314,7 +314,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     try {
       await expect.poll(() => exists('reload.begun') && exists('service.begun'), soon).toBe(true);
       renderer.child.kill('SIGINT');
-      await renderer.says('waiting for the reload command; a second signal ends it');
+      await renderer.says('waiting for the reload command to finish; send a second signal to terminate it');
       expect({ code: renderer.child.exitCode, ended: exists('reload.ended') }).toEqual({ code: null, ended: false });
     } finally {
       // The same signal again could be a repetition of the first one.
@@ -340,6 +340,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
       await writeFile(join(folder, 'confd.toml'), `watch = true\nbackend = "file"\nfile = "${folder}/other.yaml"\n`);
       process_.child.kill('SIGHUP');
       await expect.poll(() => content('x'), soon).toBe('a=other\n');
+      await process_.says('changes to flags or environment variables require a restart');
     } finally {
       await process_.end('SIGTERM');
     }

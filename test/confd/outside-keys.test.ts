@@ -53,26 +53,26 @@ describe('a template that reads keys outside `keys`', () => {
     expect((await render()).code).toBe(1);
     expect(await out()).toBe('server 10.0.0.1:80;\n');
     expect(errors[0]).toBe(
-      'the file would lose all of its content: the template reads /services/web/*, which keys does not include, so it finds nothing there: add "/services/web" to keys',
+      'the file would become empty: the template reads /services/web/*, which "keys" does not cover, so the lookup returns nothing; add "/services/web" to "keys"',
     );
     await resource('{{range gets "/services/web/*"}}server {{.Value}};\n{{end}}', 'keys = ["/services/web"]');
     expect((await render()).code).toBe(0);
   });
 
   it.each([
-    ['{{range getvs "/services/web/*"}}{{end}}', '/services/web/*', 'add "/services/web" to keys'],
-    ['{{#each (getvs "/services/web/*")}}{{/each}}', '/services/web/*', 'add "/services/web" to keys'],
-    ['{{range ls "/services"}}{{end}}', '/services', 'add "/services" to keys'],
-    ['{{range lsdir "/services"}}{{end}}', '/services', 'add "/services" to keys'],
-    ['{{if exists "/services/web/a"}}{{end}}', '/services/web/a', 'add "/services/web/a" to keys'],
-    ['{{$x := getv "/port" "80"}}', '/port', 'add "/port" to keys'],
-    ['{{range gets "app/*"}}{{end}}', 'app/*', 'begin the path with "/"'],
+    ['{{range getvs "/services/web/*"}}{{end}}', '/services/web/*', 'add "/services/web" to "keys"'],
+    ['{{#each (getvs "/services/web/*")}}{{/each}}', '/services/web/*', 'add "/services/web" to "keys"'],
+    ['{{range ls "/services"}}{{end}}', '/services', 'add "/services" to "keys"'],
+    ['{{range lsdir "/services"}}{{end}}', '/services', 'add "/services" to "keys"'],
+    ['{{if exists "/services/web/a"}}{{end}}', '/services/web/a', 'add "/services/web/a" to "keys"'],
+    ['{{$x := getv "/port" "80"}}', '/port', 'add "/port" to "keys"'],
+    ['{{range gets "app/*"}}{{end}}', 'app/*', 'start the path with "/"'],
   ])('warns once, as --check-config does: %s', async (template, path, remedy) => {
     await resource(`listen 80;${template}`, 'keys = ["/app"]');
-    const says = `the template reads ${path}, which keys does not include, so it finds nothing there: ${remedy}`;
+    const says = `the template reads ${path}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
     expect(await run('--check-config')).toEqual({
       code: 0,
-      printed: `warning: ${folder}/conf.d/r.toml: ${says}\n1 template: no error found\n`,
+      printed: `warning: ${folder}/conf.d/r.toml: ${says}\n1 template: no errors found\n`,
     });
     expect((await render()).code).toBe(0);
     expect(await out()).toBe('listen 80;');
@@ -82,7 +82,7 @@ describe('a template that reads keys outside `keys`', () => {
   it('says when the prefix is repeated, and names the remedy for a missing key', async () => {
     await resource('x{{getv "/prod/app/x"}}', 'prefix = "/prod"\nkeys = ["/app"]');
     expect((await render()).code).toBe(1);
-    expect(errors[0]).toMatch(/key does not exist: \/prod\/app\/x.*: leave out the prefix \/prod, which is taken off/);
+    expect(errors[0]).toMatch(/key does not exist: \/prod\/app\/x.*; omit the prefix \/prod, which is stripped/);
   });
 
   it.each([
@@ -91,7 +91,7 @@ describe('a template that reads keys outside `keys`', () => {
     '{{! gets "/services/*" }}{{!-- getv "/x" --}}{{#gets "/app/*"}}{{value}}{{/gets}}',
   ])('says nothing about %s', async (template) => {
     await resource(template, 'keys = ["/app"]');
-    expect((await run('--check-config')).printed).toBe('1 template: no error found\n');
+    expect((await run('--check-config')).printed).toBe('1 template: no errors found\n');
     expect((await render()).code).toBe(0);
     expect(warnings).toEqual([]);
   });
@@ -99,6 +99,6 @@ describe('a template that reads keys outside `keys`', () => {
   it('counts no keys for min_keys if there is no path in keys', async () => {
     await resource('{{range gets "/app/*"}}{{end}}x', 'min_keys = 1');
     expect((await render()).code).toBe(1);
-    expect(errors).toContain('min_keys requires 1 keys, but keys names no path');
+    expect(errors).toContain('min_keys requires 1 keys, but "keys" lists no paths');
   });
 });

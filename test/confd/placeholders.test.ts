@@ -94,15 +94,19 @@ describe('a command', () => {
     ': $(({{src}}))',
     `: "\${x:-{{src}}}"`,
   ])('refuses a path that could become code of another language: %s', (command) => {
-    expect(() => fillCommand(command, odd)).toThrow(/\{\{src\}\} is inside a text for another program.*of its own/);
+    expect(() => fillCommand(command, odd)).toThrow(
+      /\{\{src\}\} is inside a string passed to another command.*separate argument/,
+    );
     expect(fillCommand(command, { src: '/d/two words', dest: '/d' })).toContain('/d/two words');
   });
 
   it('refuses a path that would end a field', () => {
     const command = 'docker run --rm -v {{src}}:/etc/app.conf app check';
-    expect(() => fillCommand(command, { src: '/d/a:b', dest: '/d' })).toThrow('argument of its own');
+    expect(() => fillCommand(command, { src: '/d/a:b', dest: '/d' })).toThrow('as a separate argument');
     expect(fillCommand(command, { src: '/d/a b', dest: '/d' })).toContain(" '/d/a b':/etc/app.conf ");
-    expect(() => fillCommand('sed s,X,{{src}}, wrapper', { src: '/d/a,b', dest: '/d' })).toThrow('argument of its own');
+    expect(() => fillCommand('sed s,X,{{src}}, wrapper', { src: '/d/a,b', dest: '/d' })).toThrow(
+      'as a separate argument',
+    );
   });
 
   it('without a shell gets the path itself, and a script in it gets a quoted one', () => {
@@ -115,7 +119,7 @@ describe('a command', () => {
       `test -s '/d/x'\\'');touch MARK'`,
       odd.src,
     ]);
-    expect(() => fillCommand(['php', '-r', "require '{{src}}';"], odd)).toThrow('argument of its own');
+    expect(() => fillCommand(['php', '-r', "require '{{src}}';"], odd)).toThrow('as a separate argument');
   });
 
   it('that runs after the file is in place always gets the configured path', () => {

@@ -53,11 +53,11 @@ rollback = true
       return { code, printed: printed.join('') };
     };
     const values = ['--backend', 'file', '--file', join(folder, 'v.yaml')];
-    const missing = ['owner: there is no user', 'group: there is no group'].map(
-      (reason) => `${reason} "nginx-of-the-server" on this machine`,
+    const missing = ['owner: unknown user', 'group: unknown group'].map(
+      (reason) => `${reason} "nginx-of-the-server" on this host`,
     );
     const warned = missing.map((warning) => `warning: ${folder}/conf.d/t.toml: ${warning}\n`).join('');
-    expect(await preview('--check-config')).toEqual({ code: 0, printed: `${warned}1 template: no error found\n` });
+    expect(await preview('--check-config')).toEqual({ code: 0, printed: `${warned}1 template: no errors found\n` });
     expect(await preview('--stdout', ...values)).toEqual({ code: 0, printed: 'x 1\n' });
     const { code, printed } = await preview('--onetime', '--noop', ...values);
     expect({ code, printed }).toEqual({ code: 0, printed: expect.stringContaining('+x 1\n') });

@@ -265,7 +265,7 @@ keys = ["/app"]
       const warnings = () => log.lines.filter((line) => line.startsWith('warn'));
       const refused = () => log.lines.filter((line) => line.includes('cannot publish')).length;
       await expect.poll(refused).toBeGreaterThan(1);
-      expect(warnings()).toEqual(['warn cannot publish the state of the templates; rendering goes on']);
+      expect(warnings()).toEqual(['warn cannot publish template status; rendering continues']);
       await ctl('put /app/a 2');
       await expect.poll(() => shop.read('x')).toBe('a=2');
       // Write permission is enough.

@@ -29,7 +29,7 @@ describe('a service is reloaded', () => {
       await expect.poll(() => shop.lines('log')).toEqual(['1']);
       await writeFile(shop.out('pid'), '0\n');
       await shop.put({ '/app/a': '2' });
-      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('does not contain a process id');
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('does not contain a valid process ID');
       await writeFile(shop.out('pid'), `${service.pid}\n`);
       await expect.poll(() => shop.lines('log')).toEqual(['1', '2']);
     } finally {

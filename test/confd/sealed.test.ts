@@ -137,8 +137,12 @@ describe('a renderer with sealed values', () => {
   });
 
   it.each([
-    ['go', '{{getv (toUpper (getv "/app/password"))}}', /x:1:\d+: executing "x" at <getv .*>: the reason is hidden/],
-    ['handlebars', '{{getv (base64Encode (getv "/app/password"))}}', /x: getv: the reason is hidden/],
+    [
+      'go',
+      '{{getv (toUpper (getv "/app/password"))}}',
+      /x:1:\d+: executing "x" at <getv .*>: error details are hidden/,
+    ],
+    ['handlebars', '{{getv (base64Encode (getv "/app/password"))}}', /x: getv: error details are hidden/],
     ['go', `${PASSWORD}{{getv "/app/port"}}`, /key does not exist: \/app\/port/],
     ['handlebars', `${PASSWORD}{{getv "/app/port"}}`, /getv: .*\/app\/port/],
   ])('tells of an error only what does not depend on the secret: %s, %s', async (engine, template, message) => {
@@ -162,7 +166,7 @@ describe('a renderer with sealed values', () => {
     watch();
     await expect.poll(published).toMatchObject({ state: 'ok' });
     await shop.template('x', 'bad');
-    await expect.poll(error).toMatch(/^check: .*the last version that worked/);
+    await expect.poll(error).toMatch(/^check: .*still using the last working version/);
     const next = seal(`${SECRET}2`);
     await shop.put({ '/app/password': next });
     await expect.poll(published).toMatchObject({ output: `good ${next}` });
@@ -178,7 +182,7 @@ describe('a renderer with sealed values', () => {
   ])('hides what %s says', async (_name, more, above) => {
     await define(PASSWORD, more, above);
     watch();
-    await expect.poll(error).toContain('hidden, because it may quote a secret');
+    await expect.poll(error).toContain('hidden because it may contain a secret');
   });
 
   it('hides the answer to reload_url', async () => {
@@ -196,7 +200,7 @@ describe('a renderer with sealed values', () => {
     await define(PASSWORD, 'backup = true\ncheck_cmd = "cp -p {{src}} OUT/staged"');
     await onetime();
     expect(await Promise.all(['x', 'staged', 'x.bak'].map(modeOf))).toEqual([0o640, 0o640, 0o600]);
-    expect(said).toContain('other users lose their access');
+    expect(said).toContain('its permissions for other users are removed');
     await define(PASSWORD, 'mode = "0644"');
     await onetime();
     expect(await modeOf('x')).toBe(0o644);
@@ -230,7 +234,9 @@ describe('a renderer with sealed values', () => {
     await chmod(keyFile(), 0o644);
     await shop.put({ '/app/password': seal(`${SECRET}2`) });
     await expect.poll(() => shop.read('x')).toBe(`${SECRET}2`);
-    await expect.poll(status).toEqual({ code: 1, printed: expect.stringContaining('the previous keys stay in use') });
+    await expect
+      .poll(status)
+      .toEqual({ code: 1, printed: expect.stringContaining('still using the previous decryption keys') });
     await chmod(keyFile(), 0o600);
     await expect.poll(status).toMatchObject({ code: 0 });
   });
@@ -244,7 +250,7 @@ describe('a renderer with sealed values', () => {
     expect(await shop.files()).toEqual([]);
     await onetime('--secret-key-file=');
     expect(shop.read('x')).toBe(SEALED);
-    expect(said).toContain('/app/password stays sealed');
+    expect(said).toContain('/app/password is left encrypted');
   });
 
   it('tries a release with a secret, and refuses one that it has no key for', async () => {

@@ -48,8 +48,8 @@ describe("confd's command line", () => {
 
   it('warns about flags that have no effect', async () => {
     expect((await read(['-table', 'x', '-auth-type', 'token', '-file', 'y'])).warnings).toEqual([
-      '--auth-type has no effect: it is for vault',
-      '--table has no effect: it is for dynamodb',
+      '--auth-type has no effect: it only applies to vault',
+      '--table has no effect: it only applies to dynamodb',
       '--file has no effect without --backend file',
     ]);
   });
@@ -130,7 +130,7 @@ table = ""
       username: 'web',
       password: 'p',
     });
-    await expect(read([], { ETCDCTL_USER: 'web' })).rejects.toThrow('ETCDCTL_USER: the password is missing');
+    await expect(read([], { ETCDCTL_USER: 'web' })).rejects.toThrow('ETCDCTL_USER: missing password');
     await writeFile(join(folder, 'confd.toml'), 'client_cert = "own.pem"\n');
     const own = await read(['-node', 'c:3'], { ...environment, CONFD_AUTH_TOKEN: 't' });
     expect(own).toMatchObject({ endpoints: ['c:3'], clientCa: 'ca.pem', clientCert: 'own.pem', authToken: 't' });
@@ -150,9 +150,9 @@ table = ""
 
   it.each([
     [['-backend', 'vault'], '"vault" is not supported; use one of etcdv3, etcd, redis, file, env'],
-    [['-backend', 'mysql'], '"mysql" is not a backend; use one of etcdv3, etcd, redis, file, env'],
-    [['-backend', 'etcd,etcdv3'], '--backend: the same backend is given twice'],
-    [['-backend', 'file'], '--backend file needs --file'],
+    [['-backend', 'mysql'], '"mysql" is not a known backend; use one of etcdv3, etcd, redis, file, env'],
+    [['-backend', 'etcd,etcdv3'], '--backend: the same backend is specified more than once'],
+    [['-backend', 'file'], '--backend file requires --file'],
     [['--watch', 'vault', '--node', 'x'], '--backend: "vault" is not supported'],
     [['etcd', 'redis'], 'unexpected argument "redis"'],
     [['-scheme', 'ftp'], '"ftp" for flag --scheme: must be one of http, https'],

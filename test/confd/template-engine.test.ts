@@ -51,10 +51,10 @@ describe('the language of a template', () => {
 
   it('follows the file extension, unless the resource names it', () => {
     expect(run('{{getv "/host"}}', 'x.hbs').engine).toBe('handlebars');
-    expect(() => run('{{range 3}}{{.}}{{end}}', 'x.hbs')).toThrow('write engine = "go" in the resource');
+    expect(() => run('{{range 3}}{{.}}{{end}}', 'x.hbs')).toThrow('set engine = "go" in the resource');
     expect(run('{{range 3}}{{.}}{{end}}', 'x.hbs', 'go').output).toBe('012');
     expect(run('{{join (getvs "/list/*") "\\n"}}', 'x.tmpl', 'go').output).toBe('x\ny');
-    expect(() => run('{{#gets "/list/*"}}{{/gets}}', 'x.tmpl', 'go')).toThrow('write engine = "handlebars"');
+    expect(() => run('{{#gets "/list/*"}}{{/gets}}', 'x.tmpl', 'go')).toThrow('set engine = "handlebars"');
   });
 
   it('makes no difference for plain calls', () => {
@@ -72,19 +72,19 @@ describe('the language of a template', () => {
 
   it('causes a warning if both could read the file but would print different text', () => {
     const warning = (text: string) => compileTemplate('/t/x.tmpl', Buffer.from(text)).warning;
-    expect(warning('{{join (getvs "/list/*") "\\n"}}')).toContain('a backslash inside a string');
+    expect(warning('{{join (getvs "/list/*") "\\n"}}')).toContain('a backslash in a string');
     expect(warning('\\\\{{getv "/host"}}\\share')).toContain('two backslashes');
-    expect(warning('{{getvs "/list/*"}}')).toContain('lists print');
+    expect(warning('{{getvs "/list/*"}}')).toContain('lists render');
     expect(warning('{{getv "/host"}}')).toBeUndefined();
   });
 
   it('is named in every error, with the setting that selects the other one', () => {
-    const go = '(read as a Go template; if it is Handlebars, write engine = "handlebars" in the resource)';
+    const go = '(parsed as a Go template; if it is Handlebars, set engine = "handlebars" in the resource)';
     expect(() => run('{{range}}')).toThrow(go);
     expect(() => run('{{$x := getv "/none"}}')).toThrow(TemplateError);
     expect(() => run('{{$x := getv "/none"}}')).toThrow(go);
     expect(() => run('{{#if}}')).toThrow(
-      '(read as Handlebars; if it is a Go template, write engine = "go" in the resource)',
+      '(parsed as Handlebars; if it is a Go template, set engine = "go" in the resource)',
     );
   });
 });
@@ -99,7 +99,9 @@ describe('bytes', () => {
 
   it('of UTF-16 text are rejected with an error that says so', () => {
     for (const text of ['\ufeff{{getv "/host"}}', 'a {{getv "/host"}}']) {
-      expect(() => compileTemplate('/t/x', Buffer.from(text, 'utf16le'))).toThrow('/t/x: the file is UTF-16 text');
+      expect(() => compileTemplate('/t/x', Buffer.from(text, 'utf16le'))).toThrow(
+        '/t/x: the file is encoded as UTF-16',
+      );
     }
   });
 });
@@ -115,8 +117,8 @@ describe('Handlebars', () => {
   });
 
   it('refuses to print an object, and names the line', () => {
-    expect(() => run('a\ndb = {{json (getv "/json")}}', 'x.hbs')).toThrow('an object cannot be printed (line 2 of the');
-    expect(() => run('{{gets "/list/*"}}', 'x.hbs')).toThrow('an object cannot be printed');
+    expect(() => run('a\ndb = {{json (getv "/json")}}', 'x.hbs')).toThrow('cannot print an object (line 2 of the');
+    expect(() => run('{{gets "/list/*"}}', 'x.hbs')).toThrow('cannot print an object');
     expect(run('{{#json (getv "/json")}}{{tags}}{{/json}}', 'x.hbs').output).toBe('x,y');
   });
 });

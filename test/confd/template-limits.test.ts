@@ -61,7 +61,9 @@ describe('the limits on Handlebars templates', () => {
     ['inverse blocks', '{{^a}}'.repeat(20_000) + '{{/a}}'.repeat(20_000)],
     ['parentheses', `\n{{not ${'(not '.repeat(20_000)}a${')'.repeat(20_000)}}}`],
   ])('refuse deeply nested %s before the parser recurses', (_, template) => {
-    expect(() => new Template('t', template, {})).toThrow(/^t: line [12]: more than 500 nested blocks or parentheses$/);
+    expect(() => new Template('t', template, {})).toThrow(
+      /^t: line [12]: blocks or parentheses are nested more than 500 levels deep$/,
+    );
     chooseEngine(template, false);
   });
 

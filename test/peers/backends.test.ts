@@ -117,9 +117,13 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
   });
 
   it.each([
-    ['no right to listen', '+ping +select +scan +type +strlen +mget +hscan', /may not receive reports/],
-    ['no right to CONFIG GET', '+@read +@connection +psubscribe &*', /does not tell whether .* CONFIG GET/],
-    ['all rights in the manual', RIGHTS, /^redis reports changed keys$/],
+    [
+      'no right to listen',
+      '+ping +select +scan +type +strlen +mget +hscan',
+      /cannot subscribe to keyspace notifications/,
+    ],
+    ['no right to CONFIG GET', '+@read +@connection +psubscribe &*', /cannot determine whether .* CONFIG GET/],
+    ['all rights in the manual', RIGHTS, /^Redis keyspace notifications are enabled$/],
   ])('works with a read-only user: %s', async (_, rights, told) => {
     await admin.call('ACL', 'SETUSER', 'reader', 'reset', 'on', '>secret', '~/a*', ...rights.split(' '));
     await admin.set('/a/b', '1');
@@ -171,9 +175,11 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
       }
     };
     const nobody = `127.0.0.1:${await freePort()}`;
-    expect(await read(nobody)).toContain(`no redis server answers: ${nobody}: connect ECONNREFUSED`);
+    expect(await read(nobody)).toContain(`cannot reach any Redis server: ${nobody}: connect ECONNREFUSED`);
     await admin.setrange('/a/large', STRING_BYTES_MAX, 'x');
-    expect(await read(redis.endpoint)).toBe(`redis ${redis.endpoint}: the value of /a/large is larger than 16 MiB`);
+    expect(await read(redis.endpoint)).toBe(
+      `redis ${redis.endpoint}: the value of /a/large exceeds the limit of 16 MiB`,
+    );
     await admin.config('SET', 'requirepass', 'secret');
     expect(await read(redis.endpoint)).toContain('NOAUTH');
     expect(await read(redis.endpoint, { password: 'wrong' })).toContain('WRONGPASS');

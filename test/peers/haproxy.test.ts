@@ -139,7 +139,9 @@ describe('HAProxy', () => {
       await change('', own.replace('weight 100', 'weight 7'));
       expect(await ask(socket, 'get weight web/a')).toContain('7 (initial');
       await change(own, '');
-      await expect(change('', own.replace('maxconn 9', 'maxconn 8'))).rejects.toThrow('returns with other parameters');
+      await expect(change('', own.replace('maxconn 9', 'maxconn 8'))).rejects.toThrow(
+        'cannot re-add the server with different parameters',
+      );
     } finally {
       call.destroy();
       server.close();

@@ -56,9 +56,11 @@ export class PairList {
   set(key: string, value: KeyValueText): void {
     this.pairs.set(key, value);
     this.#bytes += value.length;
-    if (this.pairs.size > KEYS_MAX) throw new BackendError(`${this.#from}: more than ${KEYS_MAX} keys`);
+    if (this.pairs.size > KEYS_MAX) throw new BackendError(`${this.#from}: too many keys; the limit is ${KEYS_MAX}`);
     if (this.#bytes > VALUE_BYTES_MAX) {
-      throw new BackendError(`${this.#from}: the values are larger than ${VALUE_BYTES_MAX / 1024 / 1024} MiB in total`);
+      throw new BackendError(
+        `${this.#from}: the total size of the values exceeds the limit of ${VALUE_BYTES_MAX / 1024 / 1024} MiB`,
+      );
     }
   }
 }

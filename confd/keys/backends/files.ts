@@ -82,7 +82,7 @@ export class FilesBackend implements Backend {
     this.#watcher.on('error', (error) => {
       this.#log.warn(
         { error: messageOf(error) },
-        'cannot watch the value files; comparing their modification times instead',
+        'cannot watch the value files; polling their modification times instead',
       );
       if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) return;
       this.#rescanMs = RESCAN_ALONE_MS;
@@ -128,7 +128,7 @@ export class FilesBackend implements Backend {
         }
       } else if (found.isFile()) files.push({ path, stamp: stampOf(found), size: found.size });
       if (files.length > FILES_MAX)
-        throw new BackendError(`${this.name}: more than ${FILES_MAX} files; select fewer with --filter`);
+        throw new BackendError(`${this.name}: more than ${FILES_MAX} files; narrow the selection with --filter`);
     };
     for (const path of this.#paths) await add(path, true);
     return files;
@@ -159,10 +159,10 @@ export class FilesBackend implements Backend {
     if (known?.stamp === stamp) return known.pairs;
     // A disk that is full and a program that is about to write leave a file of this size, too.
     if (size === 0 && known !== undefined && known.pairs.size > 0) {
-      throw new BackendError(`${path}: the file has lost its content; if that is intended, leave a line break in it`);
+      throw new BackendError(`${path}: the file is now empty; if this is intentional, add a blank line to it`);
     }
     if (size > FILE_BYTES_MAX) {
-      throw new BackendError(`${path} is too large: ${size} bytes, the limit is ${FILE_BYTES_MAX}`);
+      throw new BackendError(`${path} is too large: ${size} bytes (the limit is ${FILE_BYTES_MAX})`);
     }
     let bytes: Buffer;
     try {

@@ -33,12 +33,15 @@ export interface RedisBackendOptions {
 type Reports = 'all' | 'incomplete' | 'unknown' | 'refused';
 
 const TOLD: Readonly<Record<Reports, string>> = {
-  all: 'redis reports changed keys',
-  incomplete: 'redis does not report changed keys, so all keys are read periodically; set notify-keyspace-events to KA',
+  all: 'Redis keyspace notifications are enabled',
+  incomplete:
+    'Redis keyspace notifications are not fully enabled, so all keys are polled; set notify-keyspace-events to KA',
   unknown:
-    'redis does not tell whether it reports changed keys, so all keys are also read periodically; to avoid that, set notify-keyspace-events to KA and allow this user CONFIG GET',
+    'cannot determine whether Redis keyspace notifications are enabled, so all keys are also polled; to avoid ' +
+    'polling, set notify-keyspace-events to KA and grant this user CONFIG GET',
   refused:
-    'this redis user may not receive reports of changed keys, so all keys are read periodically; to avoid that, allow it PSUBSCRIBE and all channels (&*)',
+    'this Redis user cannot subscribe to keyspace notifications, so all keys are polled; to avoid polling, grant ' +
+    'the user PSUBSCRIBE and access to all channels (&*)',
 };
 
 /** A string, or the fields of a hash. */
@@ -132,12 +135,12 @@ export class RedisBackend implements Backend {
         failures.push(`${label}: ${messageOf(cause ?? error)}`);
       }
     }
-    throw new BackendError(`no redis server answers: ${failures.join('; ')}`, true);
+    throw new BackendError(`cannot reach any Redis server: ${failures.join('; ')}`, true);
   }
 
   #open(node: RedisOptions): Redis {
     const client = this.#options.connect(node);
-    client.on('error', (error) => this.#log.debug({ error: messageOf(error) }, 'redis connection failed'));
+    client.on('error', (error) => this.#log.debug({ error: messageOf(error) }, 'Redis connection failed'));
     client.on('end', () => {
       if (this.#closed || (client !== this.#client && client !== this.#listener)) return;
       this.#disconnect();
@@ -274,7 +277,7 @@ export class RedisBackend implements Backend {
     const large = strings.find((_, i) => sizes[i]! > STRING_BYTES_MAX);
     if (large !== undefined) {
       throw new BackendError(
-        `${this.name}: the value of ${large} is larger than ${STRING_BYTES_MAX / 1024 / 1024} MiB`,
+        `${this.name}: the value of ${large} exceeds the limit of ${STRING_BYTES_MAX / 1024 / 1024} MiB`,
       );
     }
     // A single command, so that all strings of a batch are from the same moment.

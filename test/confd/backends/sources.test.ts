@@ -128,7 +128,7 @@ describe('files as a backend', () => {
     const large = join(folder, 'large.yaml');
     await writeFile(large, 'a'.repeat(FILE_BYTES_MAX + 1));
     await expect(read([large])).rejects.toThrow(
-      `${large} is too large: ${FILE_BYTES_MAX + 1} bytes, the limit is ${FILE_BYTES_MAX}`,
+      `${large} is too large: ${FILE_BYTES_MAX + 1} bytes (the limit is ${FILE_BYTES_MAX})`,
     );
     await expect(read([join(folder, 'none.yaml')])).rejects.toThrow(`cannot read ${folder}/none.yaml: ENOENT`);
     const many = join(folder, 'many');
@@ -137,8 +137,10 @@ describe('files as a backend', () => {
     await expect(read([many])).rejects.toThrow(`more than ${FILES_MAX} files`);
     const list = new PairList('x');
     for (let i = 0; i < KEYS_MAX; i++) list.set(`/${i}`, '');
-    expect(() => list.set('/more', '')).toThrow(`x: more than ${KEYS_MAX} keys`);
-    expect(() => new PairList('x').set('/a', new Uint8Array(VALUE_BYTES_MAX + 1))).toThrow('larger than 256 MiB');
+    expect(() => list.set('/more', '')).toThrow(`x: too many keys; the limit is ${KEYS_MAX}`);
+    expect(() => new PairList('x').set('/a', new Uint8Array(VALUE_BYTES_MAX + 1))).toThrow(
+      'exceeds the limit of 256 MiB',
+    );
   });
 
   it('follow a mounted ConfigMap, and keep the last valid values if a file becomes invalid', async () => {
@@ -189,7 +191,7 @@ describe('a file that is being written', () => {
     await writeFile(path, 'a: 1\n');
     expect(await read()).toEqual({ '/a': '1' });
     await writeFile(path, '');
-    await expect(read()).rejects.toThrow(`${path}: the file has lost its content; if that is intended, leave a line`);
+    await expect(read()).rejects.toThrow(`${path}: the file is now empty; if this is intentional, add a blank line`);
     await writeFile(path, '\n');
     expect(await read()).toEqual({});
   });
@@ -240,7 +242,7 @@ describe('a Redis address', () => {
   });
 
   it('is rejected if it is invalid', () => {
-    expect(() => redisNode('r:1/x', {})).toThrow('--node: r:1/x is not the address of a Redis server');
+    expect(() => redisNode('r:1/x', {})).toThrow('--node: r:1/x is not a valid Redis address');
   });
 });
 
@@ -256,7 +258,7 @@ it('the Redis backend gives up a server that does not answer when it is told to 
   const stop = new AbortController();
   try {
     const reading = backend.read(['/a'], stop.signal);
-    const refused = expect(reading).rejects.toThrow('no redis server answers');
+    const refused = expect(reading).rejects.toThrow('cannot reach any Redis server');
     await expect.poll(() => sockets.size).toBe(1);
     stop.abort();
     await refused;
