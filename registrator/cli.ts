@@ -48,26 +48,26 @@ function refuseUnknownCommand(word: string): void {
 }
 
 const GLIDERLABS_HELP = `
-The options of gliderlabs/registrator are accepted as well. Without effect are
--cleanup, -ttl-refresh, -retry-attempts and -retry-interval, because the agent
-always renews its keys, removes old ones and retries.`;
+gliderlabs/registrator options are also accepted. -cleanup, -ttl-refresh,
+-retry-attempts and -retry-interval have no effect because the agent always
+renews its keys, removes stale keys and retries.`;
 
 /** Returns the command to mount under `roster`. Calls `done` with the exit status when it has run. */
 export function registratorCommand(context: CliContext, done: (status: number) => void): Command {
   const env = context.env ?? process.env;
   const command = new Command('roster registrator')
-    .description('register services from Docker, from files, or one wrapped command')
+    .description('register services from Docker containers, service files or a wrapped command')
     .addHelpText('after', GLIDERLABS_HELP)
     .enablePositionalOptions();
   quiet(command, context);
-  command.argument('[registry]', 'registry as a URI, like redis://HOST:PORT; short for --endpoints and --prefix');
+  command.argument('[registry]', 'registry URI, such as redis://HOST:PORT; shorthand for --endpoints and --prefix');
   addAgentFlags(addServiceFlags(addStoreFlags(command))).action(async (uri: string | undefined, flags: AgentFlags) => {
     if (uri !== undefined && flags.endpoints !== undefined)
-      throw new UsageError('the registry is given twice: remove --endpoints or the URI');
+      throw new UsageError('the registry is specified twice; use either --endpoints or the URI');
     done(await runAgent({ ...flags, ...(uri === undefined ? {} : parseRegistryUri(uri)) }, env, context));
   });
   const exec = new Command('exec')
-    .description('run a command as a service: register it when it listens, and drain it before it stops')
+    .description('run a command as a service: register it once it is listening and drain it before it stops')
     .passThroughOptions()
     .argument('<command...>', 'the command and its arguments, after --');
   quiet(exec, context);
@@ -78,7 +78,7 @@ export function registratorCommand(context: CliContext, done: (status: number) =
   );
   const explain = new Command('explain')
     .description('show why a container is or is not registered, and which setting determined each value')
-    .argument('<container>', 'name or id of the container');
+    .argument('<container>', 'container name or ID');
   quiet(explain, context);
   addAgentFlags(addServiceFlags(addStoreFlags(explain))).action(
     async (id: string, flags: AgentFlags, self: Command) => {

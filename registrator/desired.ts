@@ -94,7 +94,7 @@ export class DesiredState {
         if (this.#conflicts.has(name)) continue;
         this.#log.error(
           { service: name, holder: holder.origin, refused: service.origin },
-          'two services have the same name and id: only the first is registered; change the name or id of one of them',
+          'duplicate service name and ID; only the first service is registered; change the name or ID of one of them',
         );
       }
     }

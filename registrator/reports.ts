@@ -61,7 +61,10 @@ export class Reports implements RecordSource {
   #tellLimit(failing: number): void {
     const isFull = failing > FAILURES_MAX;
     if (isFull && !this.#isFull) {
-      this.#log.warn({ failing }, `the store has the reasons of the first ${FAILURES_MAX} failing services only`);
+      this.#log.warn(
+        { failing },
+        `too many unhealthy instances; publishing check output for only the first ${FAILURES_MAX}`,
+      );
     }
     this.#isFull = isFull;
   }

@@ -19,17 +19,21 @@ export function noPlaceReason(reach: Reach, rules: readonly AddressRule[], hosts
     const interfaces = listed(hosts.map((host) => `${host.interface} (${host.ip})`));
     facts.push(reach.published.length === 0 ? NOT_PUBLISHED : `the host's interfaces are ${interfaces}`);
   }
-  if (has('label')) facts.push('the container needs that label with an IP address, and a published port');
+  if (has('label'))
+    facts.push('label rules require a published port and a container label whose value is an IP address');
   return `no address rule applies (${rules.map(ruleText).join(', ')}): ${facts.join('; ')}`;
 }
 
-const NOT_PUBLISHED = 'it is not published on the host (docker run -p)';
+const NOT_PUBLISHED = 'the port is not published on the host (docker run -p)';
 const listed = (names: readonly string[]): string => names.join(', ') || 'none';
 
 function unreachableReason({ published }: Reach): string {
-  if (published.length === 0) return `${NOT_PUBLISHED}, and no address rule applies`;
+  if (published.length === 0) return `${NOT_PUBLISHED} and no address rule applies`;
   if (published.every(({ ip }) => isLoopback(ip))) {
-    return `it is published on ${published[0]!.ip} only, which other hosts cannot reach; --allow-loopback registers it`;
+    return (
+      `the port is published only on ${published[0]!.ip}, which other hosts cannot reach; use --allow-loopback to ` +
+      'register it'
+    );
   }
-  return 'no address rule applies, or this host has no address that others can reach; set --ip';
+  return 'no address rule applies, or this host has no externally reachable address; set --ip';
 }

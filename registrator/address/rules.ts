@@ -45,7 +45,8 @@ export interface AddressContext {
 const PROJECT_LABELS = ['com.docker.compose.project', 'com.docker.stack.namespace'];
 
 export const RULE_HELP =
-  'host, container, an IP address, or interface:, network:, label: and cidr: with a name or range, like "cidr:10.0.0.0/8"';
+  'host, container, an IP address, interface:NAME, network:NAME, label:NAME or cidr:RANGE (for example, ' +
+  '"cidr:10.0.0.0/8")';
 
 /** The text is not an address rule. */
 export class RuleError extends Error {
@@ -64,7 +65,7 @@ export function parseAddressRules(text: string): AddressRule[] {
     const [, kind, name] = /^(network|interface|label|cidr):(.+)$/.exec(word) ?? [];
     if (kind === 'cidr' && rangeOf(name!) !== undefined) return { kind, range: name! };
     if (kind === undefined || kind === 'cidr')
-      throw new RuleError(`"${word}" is not an address rule: expected ${RULE_HELP}`);
+      throw new RuleError(`"${word}" is not a valid address rule: expected ${RULE_HELP}`);
     return { kind: kind as 'network', name: name! };
   });
 }

@@ -20,7 +20,7 @@ export type TaggedRules = Readonly<Record<string, readonly AddressRule[]>>;
 export function parseTaggedRules(text: string): readonly [tag: string, rules: readonly AddressRule[]] {
   const [, tag, rules] = /^\s*([\w-]+)=(.+)$/s.exec(text) ?? [];
   if (tag === undefined || rules === undefined) {
-    throw new RuleError(`"${text}" is not a tag with address rules: expected a text like "lan=host"`);
+    throw new RuleError(`"${text}" is not a valid tagged address: expected TAG=RULES, such as "lan=host"`);
   }
   return [tag.toLowerCase(), parseAddressRules(rules)];
 }

@@ -10,7 +10,7 @@ export const BODY_BYTES_MAX = 64 * 1024;
 
 export const limitBodies: MiddlewareHandler = bodyLimit({
   maxSize: BODY_BYTES_MAX,
-  onError: (context) => context.text(`the body is larger than ${BODY_BYTES_MAX} bytes\n`, 413),
+  onError: (context) => context.text(`the request body exceeds the limit of ${BODY_BYTES_MAX} bytes\n`, 413),
 });
 
 /** The routes with larger bodies, which have a limit of their own. */
@@ -29,6 +29,6 @@ export async function readJson({ req }: Context): Promise<unknown> {
   try {
     return parseJson(text);
   } catch (error) {
-    throw new Refusal(400, `the body is not valid JSON: ${messageOf(error)}`);
+    throw new Refusal(400, `the request body is not valid JSON: ${messageOf(error)}`);
   }
 }

@@ -17,7 +17,7 @@ export function prometheusTargets(catalog: Catalog): Hono {
     catalog.start();
     await catalog.after(0, LIST_WAIT_MS);
     // Prometheus keeps its targets when the answer is not 200.
-    if (catalog.revision === 0) return context.text('the store is unavailable\n', 503);
+    if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
     const found = [...catalog.all()].filter(
       ({ name, port, protocol, tags }) =>

@@ -40,10 +40,10 @@ export type FormContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'
 const options = z.object({
   keep: z.boolean({ error: 'keep: expected true or false' }).default(false),
   deregister_after: z
-    .string({ error: 'deregister_after: expected a text like "5m"' })
+    .string({ error: 'deregister_after: expected a duration string such as "5m"' })
     .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
     .refine((ms) => ms >= 1_000 && ms <= 86_400_000, {
-      error: 'deregister_after: expected one second to one day, like "5m"',
+      error: 'deregister_after: expected a duration between one second and one day, such as "5m"',
     })
     .optional(),
 });
@@ -56,11 +56,14 @@ export const ownForm: RegistrationForm = (body, context, canKeep) => {
   const { keep, deregister_after: deregisterAfterMs } = read.data;
   const { keep: _keep, deregister_after: _after, ...fields } = data;
   if (keep && !canKeep) {
-    throw new Refusal(400, 'keep: this agent has no folder to keep registrations in; start it with --state-dir');
+    throw new Refusal(
+      400,
+      'keep: this agent cannot persist registrations without a state directory; start it with --state-dir',
+    );
   }
   const { service, checks } = definedService(fields, 'api', context);
   if (deregisterAfterMs !== undefined && checks.length === 0) {
-    throw new Refusal(400, 'deregister_after: the service has no check that could fail; add "check"');
+    throw new Refusal(400, 'deregister_after: requires a health check; add "check" to the service');
   }
   return { service, checks: checks.map((check) => ({ ...check, deregisterAfterMs })), keep };
 };
@@ -88,7 +91,7 @@ export function definedService(
 function unwrapped(body: unknown): Record<string, unknown> {
   const inner = isObject(body) && Object.keys(body).length === 1 && isObject(body.service) ? body.service : body;
   if (isObject(inner)) return inner;
-  throw new Refusal(400, 'expected one service as a JSON object, like {"name": "shop", "port": 8080}');
+  throw new Refusal(400, 'expected one service as a JSON object, such as {"name": "shop", "port": 8080}');
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -117,13 +117,13 @@ export class Registrations implements Source {
       if (!this.#entries.has(name) && this.#entries.size >= REGISTRATIONS_MAX) {
         throw new Refusal(
           503,
-          `this agent already has ${REGISTRATIONS_MAX} services that were registered over its API`,
+          `this agent has reached the limit of ${REGISTRATIONS_MAX} services registered through its API`,
         );
       }
       const entry = this.#entry(registration, { form, body });
       const replaced = new Set([this.#byAlias.get(entry.alias ?? ''), this.#entries.get(name)]);
       const taken = entry.checks.find(({ id }) => this.#byCheck.has(id) && !replaced.has(this.#byCheck.get(id)));
-      if (taken !== undefined) throw new Refusal(409, `another service has a check with the id "${taken.id}"`);
+      if (taken !== undefined) throw new Refusal(409, `the check ID "${taken.id}" is already used by another service`);
       // A new check that begins as passing has its TTL to send the first heartbeat.
       for (const [i, tracked] of entry.checks.entries()) {
         if (tracked.check.initiallyUp && !this.#byCheck.has(tracked.id)) {
@@ -161,7 +161,7 @@ export class Registrations implements Source {
   }
 
   #entry({ service, alias, checks, keep }: Registration, request: Entry['request']): Entry {
-    if (checks.length > CHECKS_MAX) throw new Refusal(400, `a service can have at most ${CHECKS_MAX} checks`);
+    if (checks.length > CHECKS_MAX) throw new Refusal(400, `a service is limited to ${CHECKS_MAX} checks`);
     const firstTtl = checks.find(({ definition }) => definition.ttl !== undefined);
     const tracked = checks.map((check) => this.#track(service, check, check === firstTtl));
     return {
@@ -178,7 +178,8 @@ export class Registrations implements Source {
     if (definition.command !== undefined && !this.#options.allowCommands) {
       throw new Refusal(
         403,
-        'this agent runs no commands for callers of its API: start it with --api-commands, or define the service in a file',
+        'command checks are disabled for API clients; start the agent with --api-commands, or define the service ' +
+          'in a file',
       );
     }
     const { checks } = this.#context!;
@@ -208,13 +209,13 @@ export class Registrations implements Source {
     this.#options.onResult?.();
     const { deregisterAfterMs = Number.POSITIVE_INFINITY, criticalMs, output: reason } = tracked;
     if (criticalMs >= deregisterAfterMs) {
-      this.#context!.log.warn({ service: name, reason }, 'service deregistered, because its check keeps failing');
+      this.#context!.log.warn({ service: name, reason }, 'service deregistered because its health check kept failing');
       void this.deregister(name, entry);
     } else if (entry.keep && tracked.hasTtl && passingTtls(entry) !== entry.saved) {
       void this.#inTurn(async () => {
         if (this.#entries.get(name) === entry) await this.#save(entry);
       }).catch((error) =>
-        this.#context!.log.warn({ service: name, reason: messageOf(error) }, 'cannot save its status'),
+        this.#context!.log.warn({ service: name, reason: messageOf(error) }, 'cannot save the check status'),
       );
     }
   }
@@ -228,7 +229,7 @@ export class Registrations implements Source {
         passing: passing === '' ? [] : passing.split('\n'),
       });
     } catch (error) {
-      throw new Refusal(500, `cannot save the registration in the state folder: ${messageOf(error)}`);
+      throw new Refusal(500, `cannot save the registration to the state directory: ${messageOf(error)}`);
     }
   }
 
@@ -257,13 +258,13 @@ export class Registrations implements Source {
     try {
       files = (await state?.load()) ?? [];
     } catch (error) {
-      log.error({ reason: messageOf(error) }, 'cannot read the state folder; no registration is restored from it');
+      log.error({ reason: messageOf(error) }, 'cannot read the state directory; saved registrations were not restored');
       this.#sink?.set('api:state', [], false);
     }
     for (const { file, saved } of files) {
       try {
         const form = forms[saved?.form ?? ''];
-        if (saved === undefined || form === undefined) throw new Error('the file is damaged');
+        if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
         const entry = this.#entry(form(saved.body, this.#context!, true), saved);
         // The service could not send heartbeats while the agent was down.
         for (const check of entry.checks) {

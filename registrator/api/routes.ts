@@ -33,7 +33,7 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     const registered = registrations.get(`${name}/${id}`);
     if (registered !== undefined) return json(context, shown(agent, registered));
     const service = agent.services().get(`${name}/${id}`);
-    if (service === undefined) return context.text(`no service ${name}/${id}\n`, 404);
+    if (service === undefined) return context.text(`service ${name}/${id} not found\n`, 404);
     const { checks: _checks, ...fields } = service;
     return json(context, fields);
   });
@@ -49,7 +49,7 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     const registered = registrations.get(`${name}/${id}`);
     if (registered === undefined) return next();
     if (!registered.checks.some((check) => check.hasTtl)) {
-      throw new Refusal(409, `${name}/${id} has no check with a ttl, so the agent expects no reports from it`);
+      throw new Refusal(409, `${name}/${id} has no TTL check, so it does not accept heartbeats`);
     }
     const reason = (context.req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
     registrations.report(`${name}/${id}`, STATUS[word as keyof typeof STATUS], reason);
@@ -64,7 +64,7 @@ export function refuseTaken(agent: RunningAgent, registrations: Registrations): 
     const name = fullName(service);
     const holder = agent.services().get(name);
     if (holder === undefined || registrations.get(name) !== undefined) return;
-    throw new Refusal(409, `${name} is already defined by ${holder.origin}; choose another id`);
+    throw new Refusal(409, `${name} is already defined by ${holder.origin}; choose a different ID`);
   };
 }
 
@@ -72,8 +72,8 @@ export function refuseTaken(agent: RunningAgent, registrations: Registrations): 
 export async function deregister(service: string, agent: RunningAgent, registrations: Registrations): Promise<void> {
   if (registrations.get(service) === undefined) {
     const other = agent.services().get(service);
-    if (other === undefined) throw new Refusal(404, `no service ${service}`);
-    throw new Refusal(409, `${service} is defined by ${other.origin}; remove it there`);
+    if (other === undefined) throw new Refusal(404, `service ${service} not found`);
+    throw new Refusal(409, `${service} is defined by ${other.origin} and cannot be removed through the API`);
   }
   agent.maintain(service, false);
   await registrations.deregister(service);

@@ -20,7 +20,7 @@ PUT            /services/NAME/ID/pass, warn?reason=TEXT, fail?reason=TEXT
 PUT, DELETE    /services/NAME/ID/maintenance
 GET            /sd/prometheus
 GET            /health, /ready, /metrics
-Consul's API   /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
+Consul API     /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
 `;
 
 export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
@@ -55,7 +55,7 @@ export function serveApi(
   app.get('/', (context) => context.text(HELP));
   app.notFound((context) => {
     const { method, path } = context.req;
-    return context.text(`no such request: ${method} ${path}; GET / lists them\n`, 404);
+    return context.text(`unknown endpoint: ${method} ${path}; GET / lists the available endpoints\n`, 404);
   });
   return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
 }

@@ -22,44 +22,41 @@ export function addApiFlags(command: Command): Command {
     .optionsGroup('API:')
     .option(
       '--api <address>',
-      'let programs register services on this port, host:port or unix socket (a path); may be repeated',
+      'serve the registration API on this port, host:port or Unix socket path; repeatable',
       each(apiAddress),
     )
-    .option('--api-cert-file <file>', 'serve the API over HTTPS, with this certificate (PEM file)')
-    .option('--api-key-file <file>', 'private key of --api-cert-file (PEM file)')
+    .option('--api-cert-file <file>', 'certificate for serving the API over HTTPS (PEM file)')
+    .option('--api-key-file <file>', 'private key for --api-cert-file (PEM file)')
     .option(
       '--api-trusted-ca-file <file>',
-      'CA certificates that verify clients of the API (PEM file); every client must then have a certificate',
+      'require API clients to present a certificate signed by one of these CAs (PEM file)',
     )
-    .option('--api-commands', 'let callers of the API define checks that run commands on this host')
+    .option('--api-commands', 'allow API clients to define health checks that run commands on this host')
     .option(
       '--api-require-token',
-      "deny requests to --api and --listen without a valid token, like Consul's default policy deny; needs authentication on the store",
+      "deny requests to --api and --listen that lack a valid token, like Consul's default deny policy; requires " +
+        'authentication to be enabled on the cluster',
     )
     .option(
       '--consul-kv <prefix>',
-      "serve the keys below this prefix as the KV store of Consul's API, with sessions and locks",
+      'serve the keys under this prefix through the Consul KV API, including sessions and locks',
       keyPrefix,
     )
-    .option('--consul-kv-writes', 'let callers write there without a login of the store')
+    .option('--consul-kv-writes', 'allow unauthenticated writes through the Consul KV API')
     .optionsGroup('DNS:')
-    .option(
-      '--dns-listen <address>',
-      'answer DNS queries for the services of all hosts on this port or host:port',
-      listenAddress,
-    )
-    .option('--dns-domain <domain>', 'domain of the names, as in NAME.service.<domain>', domainName, 'roster')
+    .option('--dns-listen <address>', 'serve DNS for the service catalog on this port or host:port', listenAddress)
+    .option('--dns-domain <domain>', 'DNS domain, as in NAME.service.<domain>', domainName, 'roster')
     .optionsGroup('gRPC:')
     .option(
       '--xds-listen <address>',
-      'let gRPC clients find the services of all hosts as xds:///NAME, on this port or host:port',
+      'serve xDS on this port or host:port, so that gRPC clients can discover services as xds:///NAME',
       listenAddress,
     )
-    .option('--xds-cert-file <file>', 'serve xDS over TLS, with this certificate (PEM file)')
-    .option('--xds-key-file <file>', 'private key of --xds-cert-file (PEM file)')
+    .option('--xds-cert-file <file>', 'certificate for serving xDS over TLS (PEM file)')
+    .option('--xds-key-file <file>', 'private key for --xds-cert-file (PEM file)')
     .option(
       '--xds-trusted-ca-file <file>',
-      'CA certificates that verify clients of xDS (PEM file); every client must then have a certificate',
+      'require xDS clients to present a certificate signed by one of these CAs (PEM file)',
     );
 }
 
@@ -70,7 +67,6 @@ export function sourcesOfApi({ api, apiCommands = false, stateDir }: ApiFlags): 
 
 function apiAddress(text: string): ListenAddress {
   const address = parseListenAddress(text);
-  if (address === undefined)
-    throw new InvalidArgumentError('Expected a port, host:port, or the path of a unix socket.');
+  if (address === undefined) throw new InvalidArgumentError('Expected a port, host:port or a Unix socket path.');
   return address;
 }

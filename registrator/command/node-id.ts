@@ -27,7 +27,7 @@ export function nodeId(chosen: string | undefined, stateDir: string | undefined,
     writeFileSync(`${path}.tmp`, `${id}\n`);
     renameSync(`${path}.tmp`, path);
   } catch (error) {
-    throw new UsageError(`--state-dir: cannot store the node id: ${messageOf(error)}`);
+    throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
   }
   return id;
 }
@@ -38,11 +38,11 @@ function readStored(path: string): string | undefined {
     text = readFileSync(path, 'utf8').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw new UsageError(`--state-dir: cannot read the node id: ${messageOf(error)}`);
+    throw new UsageError(`--state-dir: cannot read the node ID: ${messageOf(error)}`);
   }
   try {
     return hostPart(text);
   } catch {
-    throw new UsageError(`${path} holds no valid node id: correct or remove the file`);
+    throw new UsageError(`${path} does not contain a valid node ID; fix or remove the file`);
   }
 }

@@ -18,8 +18,8 @@ export function folderFault(folder: string | undefined): string | undefined {
     return undefined;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOTDIR')
-      throw new UsageError(`--files must be a folder, and ${JSON.stringify(folder)} is not one`);
-    return `cannot read the folder of service files: ${messageOf(error)}`;
+      throw new UsageError(`--files: ${JSON.stringify(folder)} is not a directory`);
+    return `cannot read the service file directory: ${messageOf(error)}`;
   }
 }
 

@@ -32,7 +32,7 @@ export async function openRegistry(settings: StoreSettings): Promise<OpenedRegis
     return { registry: new EtcdRegistry(client), client, connect, close: () => client.close() };
   }
   if (others.length > 0)
-    throw new UsageError('--endpoints: a Redis registry is one server, like redis://10.0.0.5:6379');
+    throw new UsageError('--endpoints: a Redis registry must be a single server, such as redis://10.0.0.5:6379');
   const options = redisOptions(url!, settings);
   const { Redis } = await import('ioredis');
   const redis = new Redis(options);
@@ -52,7 +52,9 @@ export function redisOptions(
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || url.hostname === '' || !/^(?:\/\d*)?$/.test(url.pathname)) {
     // The text may contain a password.
-    throw new UsageError('--endpoints: expected redis://host:port or redis://host:port/DATABASE, with a number');
+    throw new UsageError(
+      '--endpoints: expected redis://host:port or redis://host:port/DATABASE, where DATABASE is a number',
+    );
   }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   const username = decodeURIComponent(url.username) || user;

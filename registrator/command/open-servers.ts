@@ -87,7 +87,7 @@ export async function openServers(
       log.info({ flag, port: server.port }, 'listening');
     } catch (error) {
       await close();
-      throw new UsageError(`${flag}: ${messageOf(error)}; choose another address or port`);
+      throw new UsageError(`${flag}: ${messageOf(error)}; choose a different address or port`);
     }
   };
   const readers = (): Readers => ({
@@ -124,8 +124,8 @@ export async function openServers(
       return catalog;
     }
     await close();
-    const lacking = store === undefined ? 'an etcd v3 store instead of Redis' : 'the layout json or address';
-    throw new UsageError(`${flag} needs ${lacking}`);
+    const lacking = store === undefined ? 'an etcd v3 store, not Redis' : 'the json or address layout';
+    throw new UsageError(`${flag} requires ${lacking}`);
   };
   if (dnsListen !== undefined) {
     const services = await copied('--dns-listen');
@@ -145,12 +145,12 @@ function checkFlags(
   { store }: ServerParts,
 ): void {
   if (consulKv !== undefined) {
-    if (api === undefined) throw new UsageError('--consul-kv needs --api ADDRESS, where the KV store is served');
-    if (store === undefined) throw new UsageError('--consul-kv needs an etcd v3 store instead of Redis');
+    if (api === undefined) throw new UsageError('--consul-kv requires --api ADDRESS to serve the KV store');
+    if (store === undefined) throw new UsageError('--consul-kv requires an etcd v3 store, not Redis');
   }
   if (!apiRequireToken) return;
-  if (api === undefined && listen === undefined) throw new UsageError('--api-require-token needs --api or --listen');
-  if (store === undefined) throw new UsageError('--api-require-token needs an etcd v3 store instead of Redis');
+  if (api === undefined && listen === undefined) throw new UsageError('--api-require-token requires --api or --listen');
+  if (store === undefined) throw new UsageError('--api-require-token requires an etcd v3 store, not Redis');
   if (consulKvWrites) {
     throw new UsageError('--consul-kv-writes allows writes without a token; remove it to use --api-require-token');
   }

@@ -60,9 +60,10 @@ export function parseRegistryUri(text: string): RegistryUri {
   const domain = url?.pathname.replaceAll('/', '') ?? '';
   if (scheme === 'skydns2' && domain !== '') return { endpoints, layout: [`skydns:${domain}`] };
   const advice = scheme?.startsWith('consul')
-    ? '; instead of Consul, use --endpoints HOST:PORT --layout json, which has tags, attributes and health'
+    ? '; to replace Consul, use --endpoints HOST:PORT --layout json, which stores tags, attributes and health status'
     : '';
   throw new UsageError(
-    `cannot register in ${JSON.stringify(text)}: expected etcd://HOST:PORT/PREFIX, skydns2://HOST:PORT/DOMAIN or redis://HOST:PORT${advice}`,
+    `unsupported registry ${JSON.stringify(text)}: expected etcd://HOST:PORT/PREFIX, skydns2://HOST:PORT/DOMAIN or ` +
+      `redis://HOST:PORT${advice}`,
   );
 }

@@ -55,51 +55,57 @@ export function addAgentFlags(command: Command): Command {
     .optionsGroup('Sources:')
     .option(
       '--docker <address>',
-      'address of the Docker engine (default: $DOCKER_HOST, or the first existing socket of Docker or Podman)',
+      'Docker daemon address (default: $DOCKER_HOST, or the first Docker or Podman socket found)',
     )
     .option('--no-docker', 'do not register containers')
-    .option('--swarm', 'also register the published ports of Swarm services; needs a manager')
+    .option('--swarm', 'also register the published ports of Swarm services; requires a manager node')
     .option('--files <dir>', 'directory of service definitions (*.toml, *.yaml, *.yml, *.json)')
     .option('--explicit', 'register only containers that set SERVICE_NAME')
     .option(
       '--include <filter>',
-      'register only matching containers: name:web-*, image:acme/*, network:edge or label:public; may be repeated',
+      'register only containers that match a filter such as name:web-*, image:acme/*, network:edge or ' +
+        'label:public; repeatable',
       each(parseFilter),
     )
     .option('--exclude <filter>', 'do not register matching containers; overrides --include', each(parseFilter))
     .optionsGroup('Services:')
-    .option('--internal', "register the container's own address and port; short for --address container")
-    .option('--all-addresses', 'register every address of a port, not only the best one')
+    .option('--internal', "register the container's own address and port; shorthand for --address container")
+    .option('--all-addresses', 'register all addresses of a port, not just the preferred address')
     .option(
       '--tagged-address <tag=rules>',
-      'further address of each container for the layouts json and template, like lan=host; may be repeated',
+      'additional address for each container in the json and template layouts, such as lan=host; repeatable',
       each(parseTaggedRules),
     )
     .addOption(
-      new Option('--port-suffix <when>', 'add -<port> to service names; auto: only if a container has several ports')
+      new Option(
+        '--port-suffix <when>',
+        'when to append -<port> to service names; auto appends it only if a container has multiple ports',
+      )
         .choices(SUFFIX_POLICIES)
         .default('auto'),
     )
-    .option('--allow-link-local-checks', 'allow health checks of link-local and cloud metadata addresses')
+    .option('--allow-link-local-checks', 'allow health checks against link-local and cloud metadata addresses')
     .optionsGroup('Deregistration:')
     .addOption(
       new Option(
         '--deregister <when>',
-        'always: remove containers as soon as they end; on-success: keep crashed ones for one TTL',
+        'when to deregister a container that exits: always (immediately) or on-success (a crashed container stays ' +
+          'registered for one TTL)',
       )
         .choices(['always', 'on-success'])
         .default('always'),
     )
     .option(
       '--max-withdrawn <percent>',
-      'keep instances of a service registered if a larger share of them fails at once',
+      "keep unhealthy instances registered if more than this percentage of a service's instances fail at once",
       percentage,
       100,
     )
     .addOption(
       new Option(
         '--on-stop <policy>',
-        'when the agent stops: release removes its services, keep leaves them for one TTL, drain:5s marks them as draining for 5 s and then removes them',
+        'what to do with services when the agent stops: release deregisters them, keep leaves them registered for ' +
+          'one TTL, and drain:5s drains them for 5 s before deregistering them',
       )
         .argParser(stopPolicy)
         .default({ kind: 'release' }, 'release'),
@@ -112,16 +118,16 @@ export function addAgentFlags(command: Command): Command {
     )
     .option(
       '--allow-host <name>',
-      'further name by which --listen and --api are called, or .DOMAIN for all below it; may be repeated',
+      'additional allowed Host header for --listen and --api, or .DOMAIN for all subdomains; repeatable',
       each(hostOrDomain),
     )
-    .option('--no-overrides', 'ignore the overrides that operators write to the store')
+    .option('--no-overrides', 'ignore operator overrides in the store')
     .option(
       '--once',
-      'register the current services and exit, with status 1 if one cannot be registered; they stay for one TTL',
+      'register the current services for one TTL and exit; the exit code is 1 if any service cannot be registered',
     )
-    .option('--dry-run', 'print the changes without writing them, and exit')
-    .option('--resync <seconds>', 'interval of full comparisons with the Docker engine', wholeNumber(1, 86_400), 45);
+    .option('--dry-run', 'print pending changes without applying them, then exit')
+    .option('--resync <seconds>', 'interval between full resyncs with Docker', wholeNumber(1, 86_400), 45);
 }
 
 /** @throws UsageError if the flags cannot be used */
@@ -203,7 +209,7 @@ async function preview(
     return failed(refusalText(error), context);
   }
   const print = context.write ?? ((text: string) => void process.stdout.write(text));
-  print(lines.length === 0 ? 'nothing would change\n' : `${lines.join('\n')}\n`);
+  print(lines.length === 0 ? 'no changes\n' : `${lines.join('\n')}\n`);
   return 0;
 }
 
@@ -236,10 +242,13 @@ async function follow(
     throw error;
   });
   const { docker, files } = options;
-  log.info({ layouts: options.layouts?.map(({ root }) => root), docker, files }, 'registrator started');
+  log.info({ layouts: options.layouts?.map(({ root }) => root), docker, files }, 'agent started');
   void agent.ready.then(context.onReady);
   const onHangup = (): void => {
-    log.info({}, 'service files are followed without a signal; to change other settings, restart with --on-stop keep');
+    log.info(
+      {},
+      'SIGHUP ignored: service files are reloaded automatically; to change other settings, restart with --on-stop keep',
+    );
   };
   // Service managers send SIGHUP to reload the settings. In a terminal it means that the terminal is gone.
   if (!process.stderr.isTTY) signals.on('SIGHUP', onHangup);
@@ -258,7 +267,7 @@ async function follow(
   if (!flags.once || ended !== undefined || (log.errors === 0 && left.length === 0 && !misplaced)) return 0;
   log.error(
     { errors: log.errors, ...(left.length === 0 ? {} : { services: left }) },
-    'not every service is registered: the lines above say why',
+    'some services were not registered; see the preceding log entries for details',
   );
   return 1;
 }

@@ -20,24 +20,24 @@ export interface ExecFlags extends ServiceFlags, StoreFlags {
 
 export function addExecFlags(command: Command): Command {
   return command
-    .optionsGroup('The command:')
+    .optionsGroup('Command:')
     .option('--name <name>', "service name (default: the command's file name)", keyPart)
-    .option('--id <id>', 'service id (default: <hostname>:<name>:<port>)', keyPart)
+    .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', keyPart)
     .option(
       '--port <port>',
-      'TCP port the command listens on (default: $PORT); 0 for a free one, which the command gets as $PORT',
+      'TCP port the command listens on (default: $PORT); 0 picks a free port and passes it to the command as $PORT',
       wholeNumber(0, 65_535),
     )
-    .option('--attr <key=value>', 'attribute of the service; may be repeated', attribute, {})
+    .option('--attr <key=value>', 'service attribute; repeatable', attribute, {})
     .option(
       '--drain <time>',
-      'how long the service drains before the command gets a stop signal: milliseconds, or like 5s',
+      'how long to drain the service before sending the stop signal, in milliseconds or as a duration such as 5s',
       duration,
       0,
     )
     .option(
       '--kill-after <time>',
-      'kill the command if it still runs this long after the stop signal (default: never)',
+      'kill the command if it is still running this long after the stop signal (default: never)',
       duration,
     );
 }
@@ -52,7 +52,8 @@ export async function runWrapped(
   const wanted = flags.port ?? portFromEnv(env.PORT);
   if (wanted === undefined)
     self.error(
-      'error: the port of the command is missing: set --port, or the variable PORT, to a number from 1 to 65535, or to 0 for a free port',
+      'error: no port specified: set --port or the PORT environment variable to a number from 1 to 65535, or to 0 ' +
+        'to pick a free port',
     );
   const options: ExecOptions = {
     ...serviceOptions(flags),

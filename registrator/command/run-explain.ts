@@ -27,13 +27,13 @@ async function explain(
   signal: AbortSignal,
 ): Promise<number> {
   const options = agentOptions(flags, env, context);
-  if (options.docker === undefined) throw new UsageError('explain needs a Docker engine: remove --no-docker');
+  if (options.docker === undefined) throw new UsageError('explain requires Docker; remove --no-docker');
   const engine = new DockerEngine(engineAddress(options.docker, options.dockerTls));
   try {
     await engine.ping(signal);
     const container = await engine.inspect(id, signal);
     if (container === undefined)
-      throw new UsageError(`the Docker engine at ${options.docker} has no container "${id}"`);
+      throw new UsageError(`container "${id}" not found on the Docker daemon at ${options.docker}`);
     const peerId = networkPeer(container);
     const peer = peerId === undefined ? undefined : await engine.inspect(peerId, signal);
     const state = containerState(container);
@@ -46,7 +46,7 @@ async function explain(
     return state !== undefined && account.ports.some(({ services }) => services.length > 0) ? 0 : 1;
   } catch (error) {
     throw error instanceof EngineError
-      ? new UsageError(`cannot query the Docker engine at ${options.docker}: ${error.message}`)
+      ? new UsageError(`cannot query the Docker daemon at ${options.docker}: ${error.message}`)
       : error;
   } finally {
     engine.close();

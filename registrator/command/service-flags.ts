@@ -25,35 +25,43 @@ export interface ServiceFlags extends LogFlags {
 export function addServiceFlags(command: Command): Command {
   return command
     .optionsGroup('Services:')
-    .option('--hostname <name>', 'node id, the first part of every default id (default: the host name)', hostPart)
-    .option('--state-dir <dir>', 'keep the node id and registrations over the API in this directory')
-    .option('--ip <address>', 'address to register (default: that of the interface with the default route)', ipAddress)
+    .option(
+      '--hostname <name>',
+      'node ID, used as the first part of default service IDs (default: the hostname)',
+      hostPart,
+    )
+    .option('--state-dir <dir>', 'directory in which to persist the node ID and API registrations')
+    .option(
+      '--ip <address>',
+      'IP address to register (default: the address of the interface with the default route)',
+      ipAddress,
+    )
     .option(
       '--address <rules>',
-      'comma-separated address rules, of which the first that applies is used: host, container, interface:NAME, ' +
-        'network:NAME, cidr:RANGE, label:NAME or an IP address',
+      'comma-separated address rules (the first match wins): host, container, interface:NAME, network:NAME, ' +
+        'cidr:RANGE, label:NAME or an IP address',
       readWith(parseAddressRules),
     )
     .option('--allow-loopback', 'also register loopback addresses, which only this host can reach')
-    .option('--tags <list>', 'comma-separated tags for every service', splitList)
+    .option('--tags <list>', 'comma-separated tags to add to every service', splitList)
     .optionsGroup('Keys:')
     .option(
       '--prefix <prefix>',
-      'prefix in the address layout, <prefix>/<name>/<id> = ip:port',
+      'key prefix for the address layout (<prefix>/<name>/<id> = ip:port)',
       DEFAULT_PREFIXES.address,
     )
     .option(
       '--layout <layout[:place]>',
-      `format of the keys and values: ${LAYOUT_NAMES.join(', ')}; may be repeated`,
+      `key and value format: ${LAYOUT_NAMES.join(', ')}; repeatable`,
       each(checkedLayout),
     )
-    .option('--ttl <seconds>', 'services expire this long after their agent has died', wholeNumber(1, 86_400), 15)
+    .option('--ttl <seconds>', 'how long registrations remain after the agent dies', wholeNumber(1, 86_400), 15)
     .optionsGroup('Operation:')
     .addOption(
-      new Option('--log-level <level>', 'lowest level to log').choices([...LOG_LEVELS, 'silent']).default('info'),
+      new Option('--log-level <level>', 'minimum log level').choices([...LOG_LEVELS, 'silent']).default('info'),
     )
     .addOption(
-      new Option('--log-format <format>', 'json, or console for readable lines').choices(LOG_FORMATS).default('json'),
+      new Option('--log-format <format>', 'log format; console is human-readable').choices(LOG_FORMATS).default('json'),
     );
 }
 
@@ -88,6 +96,6 @@ function layoutsOf({ layout = ['address'], prefix }: ServiceFlags): Layout[] {
   const twice = roots.find((root, at) => roots.indexOf(root) !== at);
   if (twice === undefined) return layouts;
   throw new UsageError(
-    `two layouts write below ${twice}: choose another prefix for one of them, like --layout json:/catalog`,
+    `two layouts write under ${twice}; give one of them a different prefix, such as --layout json:/catalog`,
   );
 }

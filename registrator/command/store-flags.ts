@@ -26,20 +26,20 @@ export type StoreFlags = ConnectionSettings;
 
 export function addStoreFlags(command: Command): Command {
   return command
-    .optionsGroup('Store (each flag is also a variable, like ETCDCTL_ENDPOINTS):')
+    .optionsGroup('Cluster (also settable as environment variables, such as ETCDCTL_ENDPOINTS):')
     .option(
       '--endpoints <list>',
-      `addresses of the store, comma-separated, or redis://host:port (default: ${DEFAULT_ENDPOINT})`,
+      `comma-separated cluster endpoints, or redis://host:port (default: ${DEFAULT_ENDPOINT})`,
       readWith(parseEndpoints),
     )
-    .option('--user <name:password>', 'log in as this user')
-    .option('--password <password>', 'password, if not given in --user')
-    .option('--password-file <file>', 'file with the password, read at each login')
-    .option('--auth-jwt-token <token>', 'signed token, instead of user and password')
-    .option('--cacert <file>', "CA certificates that verify the store's certificate")
+    .option('--user <name:password>', 'authenticate as this user')
+    .option('--password <password>', 'password, if not included in --user')
+    .option('--password-file <file>', 'file that contains the password; reread at each login')
+    .option('--auth-jwt-token <token>', 'JWT to use instead of a username and password')
+    .option('--cacert <file>', 'CA certificates for verifying the server certificate')
     .option('--cert <file>', 'client certificate')
-    .option('--key <file>', 'private key of --cert')
-    .option('--insecure-skip-tls-verify', "do not verify the store's certificate; for tests only");
+    .option('--key <file>', 'private key for --cert')
+    .option('--insecure-skip-tls-verify', 'skip verification of the server certificate; for testing only');
 }
 
 export interface StoreSettings extends Credentials {

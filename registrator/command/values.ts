@@ -13,7 +13,7 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   return (text) => {
     const value = Number(text);
     if (!/^\d+$/.test(text) || value < min || value > max) {
-      throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`);
+      throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`);
     }
     return value;
   };
@@ -30,7 +30,7 @@ export function percentage(text: string): number {
 export function duration(text: string): number {
   const ms = parseDuration(text, 'ms');
   if (ms !== undefined && ms <= 3_600_000) return ms;
-  throw new InvalidArgumentError('Expected milliseconds or a time like "500ms" or "10s", at most one hour.');
+  throw new InvalidArgumentError('Expected milliseconds or a duration such as "500ms" or "10s", up to one hour.');
 }
 
 /** Parses `release`, `keep`, or `drain:` with a time in seconds or like `5s`. */
@@ -39,7 +39,7 @@ export function stopPolicy(text: string): StopPolicy {
   const time = /^drain:(.+)$/.exec(text)?.[1] ?? '';
   const ms = parseDuration(time, 's');
   if (ms !== undefined && ms <= 3_600_000) return { kind: 'drain', ms };
-  throw new InvalidArgumentError('Expected release, keep, or drain: with a time of at most one hour, like "drain:5s".');
+  throw new InvalidArgumentError('Expected release, keep or drain:DURATION (up to one hour), such as "drain:5s".');
 }
 
 /** Parses a name or id of a service, by the rules for containers and files. */
@@ -47,11 +47,11 @@ export function keyPart(text: string): string {
   const part = trimmed(text);
   const fault = nameFault(part);
   if (fault === undefined) return part;
-  throw new InvalidArgumentError(`It cannot be used: ${fault}.`);
+  throw new InvalidArgumentError(`The value is not allowed because ${fault}.`);
 }
 
 export function hostPart(text: string): string {
-  if (!/^[^\s/:]+$/.test(text)) throw new InvalidArgumentError('Expected a name without "/", ":" and spaces.');
+  if (!/^[^\s/:]+$/.test(text)) throw new InvalidArgumentError('Expected a name without "/", ":" or spaces.');
   return text;
 }
 
@@ -77,12 +77,12 @@ export function hostOrDomain(text: string): string {
 export function keyPrefix(text: string): string {
   const prefix = normalizePrefix(text);
   if (prefix !== '' && !`${prefix}/`.startsWith(SYSTEM_PREFIX)) return prefix;
-  throw new InvalidArgumentError('Expected a prefix like /config, which is neither "/" nor below /_roster.');
+  throw new InvalidArgumentError('Expected a prefix such as /config; "/" and prefixes under /_roster are not allowed.');
 }
 
 export function domainName(text: string): string {
   if (!/^(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.?)+$/i.test(text))
-    throw new InvalidArgumentError('Expected a domain like "roster" or "services.example.org".');
+    throw new InvalidArgumentError('Expected a domain such as "roster" or "services.example.org".');
   return text;
 }
 

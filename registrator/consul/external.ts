@@ -94,7 +94,7 @@ export function externalRoutes({ client, catalog, layouts, callers }: ExternalPa
     if (!address) throw new Refusal(500, 'Must provide address if SkipNodeUpdate is not set');
     const all = [one, ...(checks ?? [])].filter((given) => given !== undefined && given !== null);
     const id = service?.id || service?.service || all.find(({ serviceid }) => serviceid)?.serviceid;
-    if (!id) throw new Refusal(400, 'a node is kept only with a service: set Service, or ServiceID of the check');
+    if (!id) throw new Refusal(400, "cannot register a node without a service; set Service or the check's ServiceID");
     const before = await known(node, id);
     const [given = before[0]] = service ? [serviceOf(service, node, address)] : [];
     if (given === undefined) throw new Refusal(500, `Missing service registration: ${node} has no service ${id}`);
@@ -102,13 +102,14 @@ export function externalRoutes({ client, catalog, layouts, callers }: ExternalPa
     const state = isFailing ? 'failing' : 'up';
     await callers.check(context, serviceAccesses([given, ...before], layouts, true));
     if (await write([{ ...given, state }], before)) return consulJson(context, true);
-    throw new Refusal(409, `an agent has registered ${given.name} (${given.id}); change it there`);
+    throw new Refusal(409, `${given.name} (${given.id}) is managed by an agent; change it through that agent`);
   });
   app.put('/catalog/deregister', async (context) => {
     const { node, datacenter, serviceid, checkid } = await read(context, removal);
     refuseDatacenter(datacenter);
     // A service has one status here, so that its check ends with it.
-    if (checkid && !serviceid) throw new Refusal(400, 'a check is kept only with its service: set ServiceID');
+    if (checkid && !serviceid)
+      throw new Refusal(400, 'cannot deregister a check separately from its service; set ServiceID');
     const gone = await known(node, serviceid || undefined);
     await callers.check(context, serviceAccesses(gone, layouts, true));
     for (const service of gone) await write([], [service]);

@@ -46,7 +46,7 @@ const SPACE = ' \t\r\n';
 
 /** @throws FilterError */
 export function parseFilter(text: string): Expression {
-  if (text.length > FILTER_CHARS_MAX) throw new FilterError(`longer than ${FILTER_CHARS_MAX} characters`);
+  if (text.length > FILTER_CHARS_MAX) throw new FilterError(`filters are limited to ${FILTER_CHARS_MAX} characters`);
   return new Parser(text).parse();
 }
 
@@ -96,7 +96,8 @@ class Parser {
 
   #negation(): Expression | undefined {
     const back = this.#at;
-    if (++this.#depth > DEPTH_MAX) throw new FilterError(`more than ${DEPTH_MAX} levels of parentheses and "not"`);
+    if (++this.#depth > DEPTH_MAX)
+      throw new FilterError(`filters are limited to ${DEPTH_MAX} levels of parentheses and "not"`);
     const inner = this.#literal('not') && this.#space() ? this.#negation() : undefined;
     if (inner === undefined) this.#at = back;
     const found: Expression | undefined = inner === undefined ? this.#group() : { kind: 'not', inner };
@@ -150,7 +151,8 @@ class Parser {
   }
 
   #counted(fields: Omit<Comparison, 'kind'>): Comparison {
-    if (++this.#comparisons > COMPARISONS_MAX) throw new FilterError(`more than ${COMPARISONS_MAX} comparisons`);
+    if (++this.#comparisons > COMPARISONS_MAX)
+      throw new FilterError(`filters are limited to ${COMPARISONS_MAX} comparisons`);
     return { kind: 'comparison', ...fields };
   }
 

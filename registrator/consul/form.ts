@@ -53,17 +53,17 @@ const check = z.strictObject({
   outputmaxsize: ignored,
   namespace: ignored,
   partition: ignored,
-  body: unsupported('checks send no body'),
+  body: unsupported('HTTP checks cannot send a request body'),
   tlsservername: text,
-  shell: unsupported('checks run no commands in containers'),
-  dockercontainerid: unsupported('checks run no commands in containers'),
+  shell: unsupported('checks cannot run commands in containers'),
+  dockercontainerid: unsupported('checks cannot run commands in containers'),
   disableredirects: flag,
   udp: unsupported('use a TCP, HTTP, gRPC or TTL check'),
   h2ping: unsupported('use a TCP, HTTP, gRPC or TTL check'),
   h2pingusetls: ignored,
   osservice: unsupported('use a TCP, HTTP, gRPC or TTL check'),
-  aliasnode: unsupported('a check cannot follow another service'),
-  aliasservice: unsupported('a check cannot follow another service'),
+  aliasnode: unsupported('a check cannot be an alias of another service'),
+  aliasservice: unsupported('a check cannot be an alias of another service'),
 });
 export type ConsulCheck = z.infer<typeof check>;
 
@@ -78,10 +78,10 @@ const service = z.strictObject({
   enabletagoverride: flag,
   check: check.nullish(),
   checks: z.array(check).nullish(),
-  kind: unsupported('Roster has no service mesh'),
-  proxy: unsupported('Roster has no service mesh'),
+  kind: unsupported('Roster does not provide a service mesh'),
+  proxy: unsupported('Roster does not provide a service mesh'),
   connect: ignored,
-  socketpath: unsupported('services need an address and a port'),
+  socketpath: unsupported('services require an address and a port'),
   taggedaddresses: z.record(z.string(), z.unknown()).nullish(),
   token: ignored,
   namespace: ignored,
@@ -216,7 +216,11 @@ function placeOf(target: string | null | undefined): { ip: string; port: number 
 function deregisterAfter(after: string | null | undefined): number | undefined {
   if (!after) return undefined;
   const ms = parseDuration(after, 'ms');
-  if (ms === undefined) throw new Refusal(400, `DeregisterCriticalServiceAfter: "${after}" is not a time like "90m"`);
+  if (ms === undefined)
+    throw new Refusal(
+      400,
+      `DeregisterCriticalServiceAfter: "${after}" is not a valid duration; expected a value such as "90m"`,
+    );
   return Math.max(ms, 60_000);
 }
 

@@ -22,9 +22,9 @@ export function unavailableRoutes(hasCatalog: boolean): Hono {
 
 function reasonFor(path: string, hasCatalog: boolean): string {
   if (NEEDS_CATALOG.test(path) && !hasCatalog) {
-    return 'this agent does not know the services of other hosts; start it with --layout json, on an etcd v3 store';
+    return 'this agent has no service catalog; start it with --layout json and an etcd v3 store';
   }
   if (NEEDS_KV.test(path))
-    return 'this agent serves no KV store; start it with --consul-kv PREFIX, on an etcd v3 store';
-  return "this part of Consul's API is not available";
+    return 'the KV API is not enabled on this agent; start it with --consul-kv PREFIX and an etcd v3 store';
+  return 'this Consul API endpoint is not supported';
 }

@@ -12,7 +12,10 @@ export class Waits {
   /** Runs `wait`. Rejects with a {@link Refusal} if too many others wait. */
   async during<T>(wait: () => Promise<T>): Promise<T> {
     if (this.#count >= WAITING_MAX) {
-      throw new Refusal(429, `${WAITING_MAX} blocking queries wait on this agent already; try again without ?index`);
+      throw new Refusal(
+        429,
+        `this agent has reached the limit of ${WAITING_MAX} concurrent blocking queries; try again without ?index`,
+      );
     }
     this.#count++;
     try {

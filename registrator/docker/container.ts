@@ -187,7 +187,7 @@ export class FollowedContainer {
 
   /** Logs a change of state. */
   #tell(name: string, state: ServiceState | 'gone'): void {
-    if (state !== this.#state) this.#parts.log.debug({ container: name, state }, 'container changed');
+    if (state !== this.#state) this.#parts.log.debug({ container: name, state }, 'container state changed');
     this.#state = state;
   }
 

@@ -15,7 +15,7 @@ export interface ContainerFilter {
 export function parseFilter(text: string): ContainerFilter {
   const [, kind, glob] = /^(label|name|image|network):(.+)$/.exec(text) ?? [];
   if (kind === undefined)
-    throw new Error('Expected label:, name:, image: or network: and a pattern, like "name:web-*".');
+    throw new Error('Expected label:, name:, image: or network: followed by a pattern, such as "name:web-*".');
   const source = glob!
     .split('*')
     .map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'))
@@ -31,7 +31,7 @@ export function filteredReason(
   const excluded = exclude.find((filter) => matches(container, filter));
   if (excluded !== undefined) return `it matches --exclude ${excluded.text}`;
   if (include.length === 0 || include.some((filter) => matches(container, filter))) return undefined;
-  return `it matches no --include (${include.map(({ text }) => text).join(', ')})`;
+  return `it does not match any --include filter (${include.map(({ text }) => text).join(', ')})`;
 }
 
 function matches(container: ContainerInspect, { kind, pattern }: ContainerFilter): boolean {

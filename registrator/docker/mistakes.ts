@@ -5,7 +5,7 @@ import type { Logger } from '../../lib/host/log.ts';
 import { containerName, type PortAccount } from './services.ts';
 
 /** The message for a port without an address. It can be meant so: the rules may be for other containers. */
-export const UNPLACED = 'port not registered, because it has no address of the kind that is wanted';
+export const UNPLACED = 'port not registered because no address rule applies';
 
 export class Mistakes {
   readonly #log: Logger;

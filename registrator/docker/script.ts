@@ -35,7 +35,7 @@ export function containerScript(engine: Commands, id: string): ScriptProbe {
         let output = Buffer.alloc(0);
         try {
           if (last !== undefined && (await isRunning(engine, last, signal))) {
-            throw new Error('the script of an earlier check is still running in the container');
+            throw new Error('the script from a previous check is still running in the container');
           }
           last = undefined;
           last = await engine.createExec(id, ['/bin/sh', '-c', RUN, script], env, signal);
@@ -51,7 +51,7 @@ export function containerScript(engine: Commands, id: string): ScriptProbe {
           const pid = /^\d+(?=\n)/.exec(output.toString('latin1', FRAME_HEADER_BYTES))?.[0];
           // `kill -9 -1` would end every process.
           if (pid !== undefined && Number(pid) > 1) void kill(engine, id, pid);
-          throw new Error(`the script did not end within ${timeoutMs} ms`);
+          throw new Error(`the script timed out after ${timeoutMs} ms`);
         }
       },
     };

@@ -116,7 +116,7 @@ function isInfra({ Name, Config: { Image = '', Labels } }: ContainerInspect): bo
 export function describeContainer(facts: ContainerFacts, options: ContainerOptions): ContainerAccount {
   const { container, peer } = facts;
   const reason = isInfra(container)
-    ? 'it only holds the network of a pod; the containers of the pod are registered themselves'
+    ? "it is a pod's infra container; the pod's other containers are registered individually"
     : filteredReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
   const ports = containerPorts(container, peer).map((port) => judgePort(port, container, options));

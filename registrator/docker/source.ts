@@ -134,7 +134,7 @@ export class DockerSource implements Source {
       const waitMs = Math.round(backoff.next());
       const level = reason === this.#trouble ? 'debug' : 'warn';
       this.#trouble = reason;
-      this.#log[level]({ reason, waitMs }, 'cannot follow the Docker engine; keeping the known services and retrying');
+      this.#log[level]({ reason, waitMs }, 'cannot watch Docker; keeping the known services and retrying');
       await sleep(waitMs, signal);
     }
   }
@@ -149,7 +149,7 @@ export class DockerSource implements Source {
       const stream = await this.#engine.events(EVENT_FILTERS, sinceSeconds, (event) => this.#onEvent(event), signal);
       const ended = stream.ended.finally(() => session.abort());
       await this.#resync(signal, 'all');
-      this.#log.info({ containers: this.#containers.size }, 'following the Docker engine');
+      this.#log.info({ containers: this.#containers.size }, 'watching Docker for container events');
       this.#trouble = '';
       backoff.reset();
       await this.#compare(signal);

@@ -77,7 +77,7 @@ export class SwarmSource implements Source {
         answered = /not a swarm manager/i.test(reason);
         if (!answered) waitMs = Math.round(backoff.next());
         if (reason !== trouble) {
-          const message = 'cannot list the Swarm services; keeping the known ones and retrying';
+          const message = 'cannot list Swarm services; keeping the known services and retrying';
           this.#log.warn({ reason, waitMs }, message);
         }
         trouble = reason;
@@ -154,6 +154,6 @@ const noScript = (script: string) => ({
   text: `script: ${script}`,
   title: 'script',
   run: async () => {
-    throw new Error('a Swarm service has no container for the script; use a HEALTHCHECK or another check');
+    throw new Error('script checks are not supported for Swarm services; use a HEALTHCHECK or another check type');
   },
 });

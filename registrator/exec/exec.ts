@@ -61,7 +61,7 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   const stopReaping = await collectOrphans(log);
   const service = commandService(options);
   if (service === undefined)
-    log.error({}, 'service not registered: this host has no address that others can reach; set --ip');
+    log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
   const source = new CommandSource(service);
   const agent = await startAgent(
     { ...options, sources: [source], sweepUnleased: false, coalesceMs: 0, callTimeoutMs: FAREWELL_MS },
@@ -73,7 +73,7 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
     async drain() {
       source.drain();
       if (source.reported && !(await agent.flush(FAREWELL_MS))) {
-        log.warn({}, `no response from the store within ${FAREWELL_MS} ms; stopping the command anyway`);
+        log.warn({}, `no response from the cluster within ${FAREWELL_MS} ms; stopping the command anyway`);
       }
     },
     // A service that was never registered has no clients that need time to notice.
@@ -189,7 +189,8 @@ async function untilListening(options: ExecOptions, log: Logger, signal: AbortSi
       warned = true;
       log.warn(
         { port, host },
-        'service not registered: the command listens only on loopback; set --ip 127.0.0.1 to register that address',
+        'service not registered: the command is listening only on loopback; set --ip 127.0.0.1 to register that ' +
+          'address',
       );
     }
     await sleep(PROBE_INTERVAL_MS, signal);

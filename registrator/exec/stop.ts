@@ -45,7 +45,7 @@ export class Stop {
     if (!this.#requests.isNew(name)) return;
     if (!this.#begun) {
       this.#begun = true;
-      log.info({ signal: name, drainMs }, 'stopping: draining the service first');
+      log.info({ signal: name, drainMs }, 'draining the service before stopping');
       await drain();
       await sleep(drainMs, this.#hurry.signal);
       if (!this.#hurry.signal.aborted) this.#deliver(name);
@@ -53,7 +53,7 @@ export class Stop {
       this.#hurry.abort();
       this.#deliver(name);
     } else {
-      log.warn({ signal: name }, 'the command still runs after another stop signal: killing it');
+      log.warn({ signal: name }, 'received another stop signal while the command is still running; killing it');
       this.#parts.signal('SIGKILL');
     }
   }
@@ -64,7 +64,7 @@ export class Stop {
     this.#parts.signal(name);
     if (killAfterMs === undefined) return;
     this.#timer = setTimeout(() => {
-      log.warn({ signal: name, killAfterMs }, 'the command did not end within --kill-after: killing it');
+      log.warn({ signal: name, killAfterMs }, 'the command did not exit within --kill-after; killing it');
       this.#parts.signal('SIGKILL');
     }, killAfterMs);
   }

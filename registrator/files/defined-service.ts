@@ -15,7 +15,7 @@ export function serviceOf(
 ): Service {
   const { name, port, protocol = 'tcp', attrs = {}, tags = [], ip = ownAddress(), addresses, reads } = definition;
   if (ip === undefined) {
-    throw new DefinitionError(`${place}.ip: this host has no address that others can reach; set one here or with --ip`);
+    throw new DefinitionError(`${place}.ip: this host has no externally reachable address; set this field or --ip`);
   }
   return {
     name,

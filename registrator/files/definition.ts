@@ -55,10 +55,12 @@ const TTL_MAX_DAYS = 35;
 
 const duration = (minMs: number, maxMs = HOUR_MS, max = 'one hour') =>
   z
-    .union([z.number(), z.string()], { error: 'expected a text like "500ms", "2s", "1m30s"' })
+    .union([z.number(), z.string()], { error: 'expected a duration such as "500ms", "2s" or "1m30s"' })
     .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
     .refine((ms) => ms >= minMs && ms <= maxMs, {
-      error: `expected ${minMs} milliseconds to ${max}, like "500ms", "2s" or "1m"; a number alone means milliseconds`,
+      error:
+        `expected a duration between ${minMs} milliseconds and ${max}, such as "500ms", "2s" or "1m"; a number ` +
+        'without a unit means milliseconds',
     });
 
 const keyPart = z
@@ -66,17 +68,19 @@ const keyPart = z
   .transform(trimmed)
   .superRefine((text, context) => {
     const fault = nameFault(text);
-    if (fault !== undefined) context.addIssue({ code: 'custom', message: `"${text}" cannot be used: ${fault}` });
+    if (fault !== undefined) context.addIssue({ code: 'custom', message: `"${text}" is not allowed: ${fault}` });
   });
 const address = z
   .string()
-  .refine((text) => isIP(text) !== 0, { error: 'expected an IPv4 or IPv6 address, not a host name', abort: true })
-  .refine(isInstanceAddress, { error: 'expected an address without a zone (%), which other hosts cannot use' });
+  .refine((text) => isIP(text) !== 0, { error: 'expected an IPv4 or IPv6 address, not a hostname', abort: true })
+  .refine(isInstanceAddress, {
+    error: 'expected an address without a zone (%), because other hosts cannot use zoned addresses',
+  });
 /** The port of a service that has none, so that a missing one is still a mistake. */
 export const NO_PORT = 'none';
-const PORT_EXPECTED = 'expected one port from 1 to 65535, the one that clients connect to';
+const PORT_EXPECTED = 'expected a single port from 1 to 65535 (the port that clients connect to)';
 const port = z.preprocess(fromText, z.int({ error: PORT_EXPECTED }).min(1).max(65_535));
-const text = z.string({ error: 'expected text: put it in quotes' });
+const text = z.string({ error: 'expected a string; put the value in quotes' });
 const attribute = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const times = z.preprocess(fromText, z.int().min(1).max(100));
 const flag = z.preprocess(fromText, z.boolean());
@@ -89,7 +93,8 @@ const command = z
 const readKeys = z
   .union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of keys' })
   .superRefine((keys, context) => {
-    const fault = keys.length > READS_MAX ? `more than ${READS_MAX} keys` : keys.map(readKeyFault).find(Boolean);
+    const fault =
+      keys.length > READS_MAX ? `too many keys; the limit is ${READS_MAX}` : keys.map(readKeyFault).find(Boolean);
     if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
   });
 
@@ -114,7 +119,7 @@ const check = z
     accept_status: z
       .union([z.number(), z.string()])
       .transform((value) => parseStatuses(String(value)))
-      .refine((ranges) => ranges !== undefined, { error: 'expected HTTP statuses, like "200-299,404"' }),
+      .refine((ranges) => ranges !== undefined, { error: 'expected HTTP status codes, such as "200-299,404"' }),
     /** Consul's rules: warnings pass, and redirects are followed. */
     consul: z.boolean(),
     disable_redirects: flag,
@@ -157,7 +162,7 @@ const fields = z.strictObject({
     .toLowerCase()
     .pipe(z.enum(PROTOCOLS, { error: `expected one of ${PROTOCOLS.join(', ')}` }))
     .optional(),
-  tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of texts' }).optional(),
+  tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of strings' }).optional(),
   attrs: z.record(z.string(), attribute).optional(),
   /** The keys that the service reads; with a slash at the end, all keys below. */
   reads: readKeys.optional(),
@@ -169,7 +174,7 @@ const fields = z.strictObject({
 const service = fields
   .refine(({ port, check }) => port > 0 || ![check ?? []].flat().some(needsPort), {
     path: ['check'],
-    error: 'the service has no port: give the check a whole URL or "host:port"',
+    error: 'the service has no port, so the check requires a full URL or "host:port"',
   })
   .transform(({ addresses, ...rest }) => ({
     ...rest,

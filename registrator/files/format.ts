@@ -22,7 +22,7 @@ export interface Definitions {
 export function parseDefinitions(fileName: string, text: string): Definitions {
   const found = parseText(fileName, text).flatMap(rawServices);
   if (found.length > FILE_SERVICES_MAX)
-    throw new DefinitionError(`service: more than ${FILE_SERVICES_MAX} services in one file; split the file`);
+    throw new DefinitionError(`service: a file is limited to ${FILE_SERVICES_MAX} services; split the file`);
   const services: ServiceDefinition[] = [];
   const faults: string[] = [];
   for (const [i, data] of found.entries()) {
@@ -64,7 +64,7 @@ function rawServices(data: unknown): unknown[] {
     throw new DefinitionError(`(file): expected "service", not ${entries.map(([name]) => `"${name}"`).join(', ')}`);
   }
   return entries.flatMap(([name, value]) => {
-    if (!isServices(name)) throw new DefinitionError(`(file): unknown field "${name}" beside the services`);
+    if (!isServices(name)) throw new DefinitionError(`(file): unknown top-level field "${name}"`);
     if (Array.isArray(value)) return value;
     if (value === null || value === '') return [];
     if (typeof value === 'object' && Object.values(value).some((inner) => isObject(inner) && 'image' in inner)) {

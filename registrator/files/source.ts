@@ -84,13 +84,14 @@ export class FileSource implements Source {
     if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) {
       this.#log.warn(
         fields,
-        `error while watching the service files; changes may be noticed up to ${RESCAN_MS / 1_000} s late`,
+        `error watching service files; changes may take up to ${RESCAN_MS / 1_000} s to be detected`,
       );
     } else if (this.#rescanMs === RESCAN_MS) {
       this.#rescanMs = RESCAN_ALONE_MS;
       this.#log.warn(
         fields,
-        'no inotify instance is left: scanning the service files every second; raise sysctl fs.inotify.max_user_instances',
+        'inotify instance limit reached; polling service files every second; raise the sysctl ' +
+          'fs.inotify.max_user_instances',
       );
       this.#scanIn(this.#rescanMs);
     }
@@ -152,10 +153,10 @@ export class FileSource implements Source {
       const names = visible.filter((name) => formatOf(name) !== undefined).sort();
       this.#sayLeftAlone(visible.filter((name) => formatOf(name) === undefined));
       const excess = names.length > FILES_MAX ? `more than ${FILES_MAX} files` : '';
-      this.#say(excess, 'the last service files in name order are not read; merge some of the files');
+      this.#say(excess, 'too many service files; ignoring the files that sort last by name; merge some of the files');
       return names.slice(0, FILES_MAX);
     } catch (error) {
-      this.#say(messageOf(error), 'cannot read the directory of service files; keeping the known services');
+      this.#say(messageOf(error), 'cannot read the service file directory; keeping the known services');
       return undefined;
     }
   }
@@ -165,7 +166,7 @@ export class FileSource implements Source {
     for (const name of names) {
       if (this.#leftAlone.has(name)) continue;
       const file = join(this.#options.folder, name);
-      this.#log.info({ file }, `file skipped: the name of a service file must end with ${SUFFIXES.join(', ')}`);
+      this.#log.info({ file }, `file skipped: service file names must end with one of ${SUFFIXES.join(', ')}`);
     }
     this.#leftAlone = new Set(names);
   }
@@ -201,7 +202,7 @@ export class FileSource implements Source {
     const mayGrow = ageMs >= 0 && ageMs < UNFINISHED_MS;
     try {
       if (stats.size > FILE_BYTES_MAX)
-        throw new DefinitionError(`the file is larger than ${FILE_BYTES_MAX} bytes; split it`);
+        throw new DefinitionError(`the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`);
       const text = decodeText(await readFile(path));
       if (mayGrow && looksCutOff(name, text)) return false;
       const { services: definitions, faults } = parseDefinitions(name, text);
@@ -213,7 +214,7 @@ export class FileSource implements Source {
       const kept = file.services.length;
       this.#log.error(
         { file: path, reason: messageOf(error), kept },
-        'invalid service file; its registered services stay unchanged',
+        'invalid service file; keeping its existing registrations',
       );
       this.#sink?.set(this.#group(name), file.services, false);
     }
@@ -243,7 +244,7 @@ export class FileSource implements Source {
       const { name, id } = service;
       if (seen.has(`${name}/${id}`)) {
         throw new DefinitionError(
-          `service[${i}].id: "${id}" is used twice under "${name}"; give each service its own id`,
+          `service[${i}].id: duplicate ID "${id}" for service "${name}"; give each instance a unique ID`,
         );
       }
       seen.add(`${name}/${id}`);
@@ -260,8 +261,8 @@ export class FileSource implements Source {
     file.services = [...services, ...kept];
     this.#sink?.set(this.#group(name), file.services, faults.length === 0);
     for (const reason of faults)
-      this.#log.error({ file: path, reason }, 'invalid service; the other services of the file are registered');
-    this.#log.info({ file: path, services: file.services.length }, 'service file read');
+      this.#log.error({ file: path, reason }, 'invalid service skipped; the other services in the file are registered');
+    this.#log.info({ file: path, services: file.services.length }, 'service file loaded');
   }
 }
 

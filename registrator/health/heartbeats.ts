@@ -25,7 +25,7 @@ export class Heartbeats {
   probe(service: string, ttlMs: number, initiallyUp = false): Probe {
     let first: { atMs: number; failure: string } | undefined;
     return {
-      text: `heartbeat of ${service} within ${ttlMs} ms`,
+      text: `heartbeat from ${service} within ${ttlMs} ms`,
       run: async () => {
         if (initiallyUp) first ??= { atMs: performance.now(), failure: '' };
         const last = this.#last.get(service) ?? first;

@@ -68,13 +68,14 @@ export class HealthMonitor {
   #start(name: string, service: Service, check: Check): RunningCheck {
     const fields = { name: service.name, id: service.id, check: check.probe.text };
     const running = new RunningCheck(check, () => {
-      if (running.health === 'up') this.#log.info(fields, 'check passes');
-      else this.#log.warn({ ...fields, reason: running.reason }, 'check fails');
+      if (running.health === 'up') this.#log.info(fields, 'health check passed');
+      else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
       this.#changed(name, running);
     });
     void running.decided.then(() => {
       const { health, reason } = running;
-      if (health === 'starting' && reason !== '') this.#log.warn({ ...fields, reason }, 'check does not pass yet');
+      if (health === 'starting' && reason !== '')
+        this.#log.warn({ ...fields, reason }, 'health check has not passed yet');
     });
     return running;
   }

@@ -43,7 +43,7 @@ const SERVING = Buffer.from([0x08, 0x01]);
 
 /** Describes the choices that differ from the default. */
 function choiceText({ skipVerify, serverName }: TlsChoice): string {
-  return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (any certificate)' : ''}`;
+  return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (certificate not verified)' : ''}`;
 }
 
 /** Passes if a connection can be made; with `tls`, the handshake must succeed, too. */
@@ -58,7 +58,7 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
         const socket = tls
           ? tlsConnect({ host: address, port, rejectUnauthorized: !skipVerify, ...servername })
           : connect({ host: address, port });
-        socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`no connection within ${timeoutMs} ms`)));
+        socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`connection timed out after ${timeoutMs} ms`)));
         socket.once(tls ? 'secureConnect' : 'connect', () => {
           // Close with FIN and read the server's greeting, because many servers log a reset as an error.
           socket.end();
@@ -87,7 +87,7 @@ export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
       let step: HttpStep = { url, method, headers: target.headers };
       for (let redirects = 0; ; redirects++) {
         const { status, location } = await send(step, target, resolve, signal).catch((error) => {
-          throw signal.aborted ? new Error(`no answer within ${timeoutMs} ms`) : error;
+          throw signal.aborted ? new Error(`no response within ${timeoutMs} ms`) : error;
         });
         const next = redirectsMax === 0 ? undefined : redirected(step, status, location);
         if (next === undefined) {
@@ -119,9 +119,10 @@ interface HttpStep {
 /** Returns the request that a redirect asks for, or undefined if the response is none. */
 function redirected(step: HttpStep, status: number, location: string | undefined): HttpStep | undefined {
   if (![301, 302, 303, 307, 308].includes(status) || location === undefined) return undefined;
-  if (!URL.canParse(location, step.url)) throw new Error(`status ${status} to an invalid address`);
+  if (!URL.canParse(location, step.url)) throw new Error(`status ${status} redirects to an invalid URL`);
   const url = new URL(location, step.url);
-  if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new Error(`status ${status} to ${url.protocol}`);
+  if (url.protocol !== 'http:' && url.protocol !== 'https:')
+    throw new Error(`status ${status} redirects to the unsupported scheme ${url.protocol}`);
   const method = status >= 307 || step.method === 'HEAD' ? step.method : 'GET';
   // Headers may be secrets of the first server.
   const headers = url.host === new URL(step.url).host ? step.headers : {};
@@ -180,7 +181,7 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
       const deadline = Date.now() + timeoutMs;
       try {
         if (!(await channel.connect(deadline)))
-          throw new Error(channel.reason || `no connection within ${timeoutMs} ms`);
+          throw new Error(channel.reason || `connection timed out after ${timeoutMs} ms`);
         const answer = await channel.unary({ path: GRPC_HEALTH, metadata: {}, deadline }, request);
         if (!answer.equals(SERVING)) throw new Error('the server reports that it is not serving');
       } finally {
@@ -210,7 +211,7 @@ export function commandProbe(command: readonly [string, ...string[]], warns = fa
           });
         }
         const timer = setTimeout(() => {
-          fail(new Error(`the command did not end within ${timeoutMs} ms`));
+          fail(new Error(`the command timed out after ${timeoutMs} ms`));
           // Kill the whole group, so that no child process is left behind.
           signalGroup(child.pid, 'SIGKILL');
         }, timeoutMs);

@@ -63,11 +63,14 @@ export class WithdrawalGuard {
       this.#held.add(key);
       this.#log.warn(
         fields,
-        'the checks fail, but the service stays registered: too many of its instances fail at once',
+        'keeping an unhealthy instance registered because too many instances of the service are failing at once',
       );
     } else {
       this.#held.delete(key);
-      this.#log.info({ ...fields, state: service.state }, 'the state of the service follows its checks again');
+      this.#log.info(
+        { ...fields, state: service.state },
+        'instance is no longer held by --max-withdrawn; its health checks determine its state again',
+      );
     }
   }
 

@@ -73,7 +73,8 @@ function duration(settings: Settings, key: string, minMs: number): number | unde
   const ms = parseDuration(setting.value, 'ms');
   if (ms !== undefined && ms >= minMs && ms <= 86_400_000) return ms;
   throw new SettingError(
-    `${setting.source}: expected ${minMs} milliseconds to one day, like "10s", not "${setting.value}"`,
+    `${setting.source}: expected a duration between ${minMs} milliseconds and one day, such as "10s", not ` +
+      `"${setting.value}"`,
   );
 }
 
@@ -82,12 +83,14 @@ function statuses(settings: Settings): StatusRanges | undefined {
   if (setting === undefined || setting.value === '') return undefined;
   const ranges = parseStatuses(setting.value);
   if (ranges !== undefined) return ranges;
-  throw new SettingError(`${setting.source}: expected HTTP statuses, like "200-299,404", not "${setting.value}"`);
+  throw new SettingError(
+    `${setting.source}: expected HTTP status codes, such as "200-299,404", not "${setting.value}"`,
+  );
 }
 
 function count(settings: Settings, key: string): number | undefined {
   const setting = settings.get(`check_${key}`);
   if (setting === undefined || setting.value === '') return undefined;
   if (/^[1-9]\d?$/.test(setting.value)) return Number(setting.value);
-  throw new SettingError(`${setting.source}: expected a whole number from 1 to 99, not "${setting.value}"`);
+  throw new SettingError(`${setting.source}: expected an integer from 1 to 99, not "${setting.value}"`);
 }

@@ -26,10 +26,11 @@ export class NameWarnings {
       this.#warned.add(service);
       const [field, text] = PLAIN.test(name) ? ['id', id] : ['name', name];
       const [hidden] = invisibleCharacters(text);
-      const reason = `the ${field} ${JSON.stringify(text)} ${hidden === undefined ? 'is no plain word' : `contains a ${hidden.name}`}`;
+      const reason = `the ${field} ${JSON.stringify(text)} ${hidden === undefined ? 'contains special characters' : `contains a ${hidden.name}`}`;
       this.#log.warn(
         { service, origin, reason },
-        'registered under a name that HAProxy and other proxies refuse in their configuration; use letters, digits, ".", "_", ":" and "-"',
+        'service registered with a name or ID that HAProxy and other proxies reject in their configuration; use ' +
+          'only letters, digits, ".", "_", ":" and "-"',
       );
     }
   }

@@ -45,7 +45,7 @@ const OWN_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses'
 export function unwantedReason(settings: Settings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
   if (isOn(ignore?.value)) return `${ignore!.source} is set`;
-  if (explicit && !settings.get('name')?.value) return 'it sets no SERVICE_NAME, which --explicit requires';
+  if (explicit && !settings.get('name')?.value) return 'it does not set SERVICE_NAME, which --explicit requires';
   return undefined;
 }
 
@@ -72,7 +72,7 @@ function sourceOf(settings: Settings, key: string): string {
 
 function refuse(text: string, source: string): void {
   const fault = nameFault(text);
-  if (fault !== undefined) throw new SettingError(`${source}: ${JSON.stringify(text)} cannot be used: ${fault}`);
+  if (fault !== undefined) throw new SettingError(`${source}: ${JSON.stringify(text)} is not allowed: ${fault}`);
 }
 
 /**

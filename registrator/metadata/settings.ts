@@ -51,7 +51,7 @@ export function portSettings(
   };
   for (const pair of env) {
     const at = pair.indexOf('=');
-    if (at > 0) offer(pair.slice(0, at), pair.slice(at + 1), 'variable');
+    if (at > 0) offer(pair.slice(0, at), pair.slice(at + 1), 'environment variable');
   }
   const isOwn = (name: string): number => Number(name.startsWith(LABEL_PREFIX));
   for (const [name, value] of Object.entries(labels).sort(([a], [b]) => isOwn(a) - isOwn(b)))

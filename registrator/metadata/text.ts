@@ -16,7 +16,7 @@ export function trimmed(text: string): string {
 /** Returns why a text cannot be part of a key, or undefined if it can. */
 export function nameFault(text: string): string | undefined {
   if (text === '') return 'it is empty';
-  if (text.includes('/')) return 'it contains "/", which separates the parts of a key';
+  if (text.includes('/')) return 'it contains "/", which is the key separator';
   if (/\p{Cc}/u.test(text)) return 'it contains a control character';
   if (text.length > NAME_CHARS_MAX) return `it is longer than ${NAME_CHARS_MAX} characters`;
   return undefined;

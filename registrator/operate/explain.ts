@@ -21,7 +21,7 @@ const SHOWN = ['id', 'tags'] as const;
 export function explainContainer({ name, state, account, live }: Explained, layouts: readonly Layout[]): string {
   if (state === undefined) return `${name} is not registered: it is not running\n`;
   if (account.reason !== undefined) return `${name} is not registered: ${account.reason}\n`;
-  if (account.ports.length === 0) return `${name} is not registered: it neither publishes nor exposes a port\n`;
+  if (account.ports.length === 0) return `${name} is not registered: it does not publish or expose any ports\n`;
   const lines = account.ports.flatMap((port) => portLines(port, { name, live }, layouts));
   return `${name} (${state})\n${lines.map((line) => `  ${line}\n`).join('')}`;
 }
@@ -44,9 +44,9 @@ function keyLine(layout: Layout, service: Service): string {
   try {
     const pair = layout.pair(service);
     if (pair !== undefined) return `${pair.key} = ${pair.value}`;
-    return `no key below ${layout.root} while it is ${service.state}`;
+    return `no key under ${layout.root} while the instance state is ${service.state}`;
   } catch (error) {
-    if (error instanceof LayoutError) return `no key below ${layout.root}: ${error.message}`;
+    if (error instanceof LayoutError) return `no key under ${layout.root}: ${error.message}`;
     throw error;
   }
 }
@@ -54,9 +54,9 @@ function keyLine(layout: Layout, service: Service): string {
 function originLines({ settings, rule }: PortAccount, service: Service, container: string): string[] {
   const defaultName = service.name.startsWith(container) ? 'the container' : 'the image';
   const name = settings.get('name')?.value ? settings.get('name')!.source : defaultName;
-  const address = settings.get('address')?.value ? settings.get('address')!.source : 'the flags of the agent';
+  const address = settings.get('address')?.value ? settings.get('address')!.source : "the agent's flags";
   const set = SHOWN.filter((key) => settings.get(key)?.value).map((key) => `${key} from ${settings.get(key)!.source}`);
   const attributes = Object.keys(service.attrs).map((key) => `${key} from ${settings.get(key)!.source}`);
-  const checks = (service.checks ?? []).map(({ probe }) => `checked by ${probe.text}`);
-  return [`name from ${name}`, `address chosen by the rule ${rule} from ${address}`, ...set, ...attributes, ...checks];
+  const checks = (service.checks ?? []).map(({ probe }) => `health check: ${probe.text}`);
+  return [`name from ${name}`, `address selected by rule ${rule} from ${address}`, ...set, ...attributes, ...checks];
 }

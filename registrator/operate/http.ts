@@ -48,7 +48,7 @@ export function endpoints(agent: RunningAgent, { readers = () => ({}), ...counts
   app.put('/services/:name/:id/:word{pass|fail|maintenance}', (context) => {
     const { name, id, word } = context.req.param();
     const service = `${name}/${id}`;
-    if (!agent.services().has(service)) return context.text(`no service ${service}\n`, 404);
+    if (!agent.services().has(service)) return context.text(`service ${service} not found\n`, 404);
     const reason = (context.req.query('reason') ?? '').slice(0, REASON_CHARS_MAX);
     if (word === 'maintenance') agent.maintain(service, true);
     else agent.heartbeat(service, word === 'pass' ? '' : reason || 'the service reported a failure');
@@ -58,7 +58,7 @@ export function endpoints(agent: RunningAgent, { readers = () => ({}), ...counts
     const { name, id } = context.req.param();
     return agent.maintain(`${name}/${id}`, false)
       ? context.text('ok\n')
-      : context.text(`no service ${name}/${id}\n`, 404);
+      : context.text(`service ${name}/${id} not found\n`, 404);
   });
   return app;
 }

@@ -38,7 +38,7 @@ export function agentMetrics(agent: RunningAgent, { queries, xds }: ServerCounts
   };
   new Gauge({
     name: 'roster_registrator_services',
-    help: 'Services of this agent, by state.',
+    help: 'Number of instances managed by this agent, by state.',
     labelNames: ['state'],
     registers,
     collect() {
@@ -46,17 +46,23 @@ export function agentMetrics(agent: RunningAgent, { queries, xds }: ServerCounts
       for (const { state } of agent.services().values()) this.inc({ state });
     },
   });
-  gauge('services_held', 'Services that stay registered, because too many instances fail at once.', () => {
+  gauge('services_held', 'Number of unhealthy instances kept registered because too many are failing at once.', () => {
     return [...agent.services().values()].filter(({ held }) => held).length;
   });
-  gauge('keys', 'Keys of this agent in the store.', () => agent.writes.keys);
-  gauge('leases', 'Leases that hold the keys.', () => agent.writes.leases);
-  gauge('store_up', '0 while updates of the store fail, otherwise 1.', () => Number(agent.writes.trouble === ''));
-  gauge('transactions_sent', 'Transactions sent to the store since the start.', () => agent.writes.transactions);
+  gauge('keys', 'Number of keys that this agent maintains in the store.', () => agent.writes.keys);
+  gauge('leases', "Number of leases that this agent's keys are attached to.", () => agent.writes.leases);
+  gauge('store_up', 'Whether writes to the store are succeeding (1) or failing (0).', () =>
+    Number(agent.writes.trouble === ''),
+  );
+  gauge(
+    'transactions_sent',
+    'Number of transactions sent to the cluster since the agent started.',
+    () => agent.writes.transactions,
+  );
   if (queries !== undefined) {
     new Counter({
       name: 'roster_registrator_dns_queries_total',
-      help: 'DNS queries, by transport, type and outcome.',
+      help: 'Total number of DNS queries, by transport, type and outcome.',
       labelNames: ['transport', 'type', 'outcome'],
       registers,
       collect() {
@@ -66,9 +72,9 @@ export function agentMetrics(agent: RunningAgent, { queries, xds }: ServerCounts
     });
   }
   if (xds !== undefined) {
-    gauge('xds_clients', 'Streams of gRPC clients that find services over xDS.', () => xds.clients);
-    total('xds_answers_total', 'Answers to these clients.', () => xds.answers);
-    total('xds_refusals_total', 'Answers that these clients have refused.', () => xds.refusals);
+    gauge('xds_clients', 'Number of open xDS streams from gRPC clients.', () => xds.clients);
+    total('xds_answers_total', 'Total number of xDS responses sent to clients.', () => xds.answers);
+    total('xds_refusals_total', 'Total number of xDS responses rejected by clients.', () => xds.refusals);
   }
   return registry;
 }

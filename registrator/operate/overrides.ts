@@ -77,7 +77,7 @@ export function watchOverrides(client: KeyCalls, agent: Pick<RunningAgent, 'over
     },
     // An agent's user does not need this permission unless operators use overrides.
     onDenied: (error) => {
-      if (!isDenied) log.info({ reason: error.message }, 'cannot read the overrides of operators');
+      if (!isDenied) log.info({ reason: error.message }, 'cannot read operator overrides');
       isDenied = true;
       agent.override(overrides.all);
       return DENIED_RETRY_MS;

@@ -29,7 +29,9 @@ export async function previewWrites(
     if (write.kind !== 'put') return `- ${write.key}`;
     const before = stored.pairs.get(write.key)?.value;
     if (before === undefined) return `+ ${write.key} = ${write.value}`;
-    return before === write.value ? `~ ${write.key}: gets a lease` : `~ ${write.key} = ${write.value} (now ${before})`;
+    return before === write.value
+      ? `~ ${write.key}: would be attached to a lease`
+      : `~ ${write.key} = ${write.value} (currently ${before})`;
   });
   return lines.sort((a, b) => (a.slice(2) < b.slice(2) ? -1 : 1));
 }

@@ -125,7 +125,10 @@ export function parseLayout(text: string): Layout {
   const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
   const place = colon < 0 ? kind?.place : text.slice(colon + 1);
   if (kind === undefined || place === undefined || (place === '' && kind.place !== '')) {
-    throw new Error(`Expected one of ${LAYOUT_NAMES.join(', ')}, alone or with a place, like "json:/catalog".`);
+    throw new Error(
+      `Expected one of ${LAYOUT_NAMES.join(', ')}, optionally followed by a prefix or other argument, such as ` +
+        '"json:/catalog".',
+    );
   }
   const layout = kind.make(place);
   if (name === 'json') return layout;

@@ -92,7 +92,7 @@ export class Leases {
   /** Called when the store answers. Before that, the log should say why the lease was lost, not that it was. */
   #reportLost(): void {
     for (const id of this.#unreported.splice(0))
-      this.#log.warn({ lease: id.toString(16) }, 'lease lost; writing its keys again');
+      this.#log.warn({ lease: id.toString(16) }, 'lease lost; rewriting its keys');
   }
 
   /** Revokes all leases, which removes all keys. */

@@ -168,7 +168,7 @@ export class Reconciler {
       if (!(error instanceof RosterError)) throw error;
       this.#parts.log.warn(
         { reason: messageOf(error), ttlSeconds: this.#options.ttlSeconds },
-        'cannot remove the keys of this agent; they expire with their lease',
+        "cannot remove this agent's keys; they will expire with their lease",
       );
     }
   }
@@ -177,7 +177,7 @@ export class Reconciler {
   #unreachable(error: RosterError): void {
     if (this.#trouble !== '' || this.#stopping.signal.aborted) return;
     this.#trouble = refusalText(error);
-    this.#parts.log.warn({ reason: this.#trouble }, 'the store does not answer; retrying');
+    this.#parts.log.warn({ reason: this.#trouble }, 'the cluster is unreachable; retrying');
     // The next pass must read something, because only an answer shows that the outage is over.
     if (this.#stored.pairs.size > 0) this.#verifyDue = true;
     else this.#listDue = true;
@@ -195,7 +195,7 @@ export class Reconciler {
       try {
         await this.#pass();
         backoff.reset();
-        if (this.#trouble !== '') this.#parts.log.info({}, 'the store accepts registrations again');
+        if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
         this.#trouble = '';
         for (const resolve of waiting) resolve();
         await this.#records?.update(verify);
@@ -208,7 +208,7 @@ export class Reconciler {
         const reason = refusalText(error);
         const level = reason === this.#trouble ? 'debug' : 'warn';
         this.#trouble = reason;
-        this.#parts.log[level]({ reason, waitMs }, 'cannot update the registrations in the store; retrying');
+        this.#parts.log[level]({ reason, waitMs }, 'cannot update registrations in the store; retrying');
         await sleep(waitMs, signal);
       }
     }
@@ -237,7 +237,7 @@ export class Reconciler {
     try {
       for (let attempts = 1; !(await this.#transactions.write(this.#plan(desired))); attempts++) {
         if (attempts === ATTEMPTS_MAX)
-          throw otherError(GrpcStatus.ABORTED, 'other agents keep changing the keys of this one');
+          throw otherError(GrpcStatus.ABORTED, "other agents keep modifying this agent's keys");
         await this.#stored.verify(desired, this.#callOptions());
       }
       if (!this.#swept && this.#parts.complete()) await this.#sweep(desired);
@@ -272,7 +272,7 @@ export class Reconciler {
     const writes = this.#stored.leftovers(desired, this.#options.sweepUnleased);
     await this.#transactions.write(writes);
     if (writes.length > 0) {
-      this.#parts.log.info({ keys: writes.map(({ key }) => key) }, 'removed keys of a previous run');
+      this.#parts.log.info({ keys: writes.map(({ key }) => key) }, 'removed keys left by a previous run');
     }
     this.#swept = true;
   }

@@ -110,7 +110,7 @@ export class Records {
     const reason = isRefused
       ? `permission denied: the user needs readwrite permission on ${prefixes}`
       : refusalText(error);
-    this.#log[level]({ reason }, 'cannot write why services fail; their registration goes on');
+    this.#log[level]({ reason }, 'cannot publish health check failures; service registration is not affected');
     this.#warned ||= isRefused;
   }
 }

@@ -73,9 +73,9 @@ return 1`;
 
 /** Advice for errors that only the operator can correct. */
 const REFUSALS: readonly (readonly [RegExp, string])[] = [
-  [/^NOAUTH/, 'the Redis server requires a login: use redis://USER:PASSWORD@HOST, or set --user NAME:PASSWORD'],
-  [/^WRONGPASS|invalid password/, 'the Redis server rejected the login: check the user and the password'],
-  [/^NOPERM/, 'permission denied: the Redis user needs all commands on the prefix of the keys and on roster:*'],
+  [/^NOAUTH/, 'the Redis server requires authentication; use redis://USER:PASSWORD@HOST or set --user NAME:PASSWORD'],
+  [/^WRONGPASS|invalid password/, 'Redis authentication failed; check the username and password'],
+  [/^NOPERM/, 'permission denied: the Redis user needs access to all commands on the key prefix and on roster:*'],
 ];
 
 export class RedisRegistry implements Registry {
@@ -175,10 +175,10 @@ export class RedisRegistry implements Registry {
     let forget = (): void => {};
     const limit = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
-        const reason = this.#trouble || `no answer within ${timeoutMs} ms`;
+        const reason = this.#trouble || `no response within ${timeoutMs} ms`;
         reject(otherError(GrpcStatus.UNAVAILABLE, `redis: ${reason}`));
       }, timeoutMs);
-      forget = onAbort(signal, () => reject(otherError(GrpcStatus.CANCELLED, 'redis: the call was cancelled')));
+      forget = onAbort(signal, () => reject(otherError(GrpcStatus.CANCELLED, 'redis: the call was canceled')));
     });
     try {
       return await Promise.race([answer, limit]);

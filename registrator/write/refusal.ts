@@ -7,11 +7,11 @@ export function refusalText(error: unknown): string {
   if (!(error instanceof RosterError)) return messageOf(error);
   switch (error.code) {
     case 'UserEmpty':
-      return 'the store requires a login: set --user NAME:PASSWORD, or --cert and --key';
+      return 'the cluster requires authentication; set --user NAME:PASSWORD, or --cert and --key';
     case 'AuthFailed':
-      return 'the store rejected the login: check --user and --password';
+      return 'authentication failed; check --user and --password';
     case 'PermissionDenied':
-      return 'permission denied: grant the user a role with readwrite permission on the prefix of the keys';
+      return 'permission denied: grant the user a role with readwrite permission on the key prefix';
     default:
       return error.message;
   }

@@ -46,7 +46,7 @@ export class Rivals {
         this.#leases.delete(lease);
         this.#log.warn(
           { key: rival.key, nodeId: this.#hostname, lease: lease.toString(16) },
-          'another running agent registers the same names and ids; give each agent its own --hostname',
+          'another running agent is registering the same service names and IDs; give each agent a unique --hostname',
         );
       }
     }

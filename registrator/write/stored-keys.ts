@@ -115,7 +115,7 @@ export class StoredKeys {
     const before = this.#pairs.get(key);
     if (found === undefined) {
       if (before !== undefined && !before.yielded && this.#leases.isLive(before.lease))
-        this.#log.warn({ key }, 'a key of this agent is missing in the store; writing it again');
+        this.#log.warn({ key }, "one of this agent's keys is missing from the store; rewriting it");
       this.#pairs.delete(key);
       return;
     }
@@ -125,7 +125,8 @@ export class StoredKeys {
     if (yielded && !before.yielded) {
       this.#log.warn(
         { key, lease: lease.toString(16) },
-        'another agent has registered a service with the same name and id, and keeps the key; change the id of one of them',
+        'key is owned by another agent that registered the same service name and ID; change the ID of one of the ' +
+          'services',
       );
     }
     this.#pairs.set(key, { value, lease, yielded });

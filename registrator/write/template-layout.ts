@@ -20,11 +20,12 @@ export class LayoutError extends Error {
 export function templateLayout(text: string, fields: (service: Service) => object): Layout {
   // An equals sign inside of braces belongs to a template.
   const [, keyText = '', valueText = ''] = /^((?:\{\{(?:(?!\}\}).)*\}\}|[^={]|\{(?!\{))+)=(.+)$/s.exec(text) ?? [];
-  if (keyText === '') throw new Error(`Expected templates for key and value, like ${EXAMPLE}.`);
+  if (keyText === '') throw new Error(`Expected a key template and a value template, such as ${EXAMPLE}.`);
   const fixed = keyText.split('{{', 1)[0]!;
   const root = fixed.slice(0, fixed.lastIndexOf('/') + 1);
   // The agent reads all keys below the fixed part.
-  if (root.replaceAll('/', '') === '') throw new Error(`The key must begin with a fixed path, like ${EXAMPLE}.`);
+  if (root.replaceAll('/', '') === '')
+    throw new Error(`The key template must start with a fixed path, such as ${EXAMPLE}.`);
   const renderKey = compiled('key', keyText);
   const renderValue = compiled('value', valueText);
   return {
@@ -35,7 +36,7 @@ export function templateLayout(text: string, fields: (service: Service) => objec
       const data = { ...fields(service), address: formatEndpoint(service) };
       const key = renderKey(data);
       if (/\p{Cc}|\/\/|\/$/u.test(key))
-        throw new LayoutError(`the template gives the invalid key ${JSON.stringify(key)}`);
+        throw new LayoutError(`the template produces an invalid key: ${JSON.stringify(key)}`);
       return { key, value: renderValue(data) };
     },
   };
@@ -56,6 +57,6 @@ function compiled(name: string, text: string): (data: object) => string {
       throw error instanceof GoTemplateError ? new LayoutError(error.message) : error;
     }
     if (!output.includes('<no value>')) return output;
-    throw new LayoutError(`the template for the ${name} uses a field that the service does not have`);
+    throw new LayoutError(`the ${name} template uses a field that the service does not have`);
   };
 }

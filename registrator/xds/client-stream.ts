@@ -86,7 +86,10 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     if (names.length === 0 && !this.#subscriptions.has(type)) {
       // Envoy asks for everything in this way. grpc-java sends this for types that it gets from another server.
       if (this.#isEnvoy) {
-        this.#refuse(GrpcStatus.UNIMPLEMENTED, 'this server is for gRPC clients, which ask for services by name');
+        this.#refuse(
+          GrpcStatus.UNIMPLEMENTED,
+          'this xDS server supports only gRPC clients that request services by name',
+        );
       }
       return;
     }
@@ -104,7 +107,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     if (names.length === requested.length && names.every((name, i) => name === requested[i])) return true;
     const wanted = new Set(names);
     if (wanted.size > NAMES_MAX) {
-      const text = `a client can use ${NAMES_MAX} services, and this one asks for ${wanted.size}`;
+      const text = `each client is limited to ${NAMES_MAX} services, but this client requested ${wanted.size}`;
       this.#refuse(GrpcStatus.RESOURCE_EXHAUSTED, text);
       return false;
     }
@@ -112,7 +115,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     for (const name of wanted) {
       if (subscription.names.has(name)) continue;
       if (!this.#options.usage.addName()) {
-        this.#refuse(GrpcStatus.RESOURCE_EXHAUSTED, 'the clients of this agent use too many services');
+        this.#refuse(GrpcStatus.RESOURCE_EXHAUSTED, 'this agent has reached its limit on xDS service subscriptions');
         return false;
       }
       this.#add(subscription, name);
@@ -157,7 +160,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     // The client only says that it has nothing to connect to.
     if (assignments.isEmpty(name)) {
       const fields = { service: name, prefix: assignments.prefix, client: this.#node, remote };
-      log.info(fields, 'a gRPC client asks for a service that has no usable instance below this prefix');
+      log.info(fields, 'a gRPC client requested a service that has no available instances under this prefix');
     }
   }
 
@@ -214,7 +217,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
         const { log, remote } = this.#options;
         log.warn(
           { client: this.#node, remote, resources, reason },
-          'a gRPC client refuses an answer; it keeps the last one',
+          'a gRPC client rejected an xDS response and is keeping its previous configuration',
         );
       }
     }

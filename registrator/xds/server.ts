@@ -57,7 +57,9 @@ export async function serveXds(
   const assignments = new Assignments(catalog);
   const method = stream(RPC, (call, responder) => {
     if (usage.clients >= STREAMS_MAX) {
-      responder.end(otherError(GrpcStatus.RESOURCE_EXHAUSTED, `this agent has ${STREAMS_MAX} clients already`));
+      responder.end(
+        otherError(GrpcStatus.RESOURCE_EXHAUSTED, `this agent has reached the limit of ${STREAMS_MAX} xDS clients`),
+      );
       return { message() {}, halfClose() {}, cancel() {} };
     }
     const version = () => String(catalog.revision);
@@ -67,7 +69,7 @@ export async function serveXds(
     maxRequestBytes: REQUEST_BYTES_MAX,
     onBug(error) {
       if (error instanceof AssertionError) throw error;
-      log.error({ reason: messageOf(error) }, 'unexpected failure of the xDS server');
+      log.error({ reason: messageOf(error) }, 'unexpected xDS server error');
     },
   });
   const http2: Http2Options = { onStream, maxConcurrentStreams: STREAMS_MAX, keepaliveTimeMs: KEEPALIVE_MS };

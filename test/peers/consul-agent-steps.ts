@@ -60,14 +60,14 @@ export const STEPS: readonly Step[] = [
   inOwnWords(register({ Name: 'a', Check: { Name: 'x' } }), 'expected exactly one of'),
   inOwnWords(register({ Name: 'a', Check: { TTL: 'x' } }), 'ttl: expected'),
   inOwnWords(register({ Name: 'a', Check: { TTL: '1m', Status: 'good' } }), "'passing', 'warning' or 'critical'"),
-  inOwnWords(register({ Name: 'a', Kind: 'connect-proxy' }), 'no service mesh'),
+  inOwnWords(register({ Name: 'a', Kind: 'connect-proxy' }), 'does not provide a service mesh'),
   differing(register({ Name: 'a', Port: 70_000 }), 'no program could connect', {
     status: 400,
-    body: expect.stringContaining('one port from 1 to 65535'),
+    body: expect.stringContaining('a single port from 1 to 65535'),
   }),
   differing(register({ Name: 'b', Address: 'db.example' }), 'readers of the store expect IP addresses', {
     status: 400,
-    body: expect.stringContaining('not a host name'),
+    body: expect.stringContaining('not a hostname'),
   }),
   differing(
     register({ Name: 'c', Check: { Args: ['true'], Interval: '1s' } }),

@@ -104,7 +104,7 @@ describe('probes', () => {
     const accept_status = parseStatuses('204, 400-404');
     await run({ http: '/404', accept_status }, port);
     await expect(run({ http: '/200', accept_status }, port)).rejects.toThrow('status 200');
-    await expect(run({ http: '/0' }, port, 50)).rejects.toThrow('no answer within 50 ms');
+    await expect(run({ http: '/0' }, port, 50)).rejects.toThrow('no response within 50 ms');
     expect(seen[0]).toBe('HEAD yes');
     server.closeAllConnections();
   });
@@ -217,11 +217,11 @@ describe('probes', () => {
     await run({ command: ['true'] });
     await expect(run({ command: ['sh', '-c', 'echo no database; exit 3'] })).rejects.toThrow('status 3: no database');
     await expect(run({ command: ['sh', '-c', 'sleep 60'] }, 80, 50)).rejects.toThrow(
-      'the command did not end within 50 ms',
+      'the command timed out after 50 ms',
     );
     const leavesOneBehind = 'setsid sleep 2 & exit 0';
     await expect(run({ command: ['sh', '-c', leavesOneBehind] }, 80, 50)).rejects.toThrow(
-      'the command did not end within 50 ms',
+      'the command timed out after 50 ms',
     );
     await expect(run({ command: ['no-such-command'] })).rejects.toThrow(/ENOENT/);
   });
@@ -275,7 +275,7 @@ describe('probes', () => {
     expect(text({ tcp: 'db.local:82', tls: true })).toBe('tls db.local:82');
     expect(text({ http: '/up' })).toBe('GET http://[fd00::1]:80/up');
     expect(text({ http: '/up', tls: true })).toBe('GET https://[fd00::1]:80/up');
-    expect(text({ http: 'https://x/up', tls_skip_verify: true })).toBe('GET https://x/up (any certificate)');
+    expect(text({ http: 'https://x/up', tls_skip_verify: true })).toBe('GET https://x/up (certificate not verified)');
     const chosen = { tls_server_name: 'web', accept_status: parseStatuses('200-204,404') };
     expect(text({ http: 'https://x/up', ...chosen })).toBe('GET https://x/up as web for status 200-204,404');
   });

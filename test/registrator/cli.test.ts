@@ -21,8 +21,8 @@ async function refused(...argv: string[]): Promise<string> {
 describe('wrong usage', () => {
   it.each([
     [['--no-such-flag'], /unknown option '--no-such-flag'/],
-    [['--ttl', '0'], /--ttl.*Expected a whole number from 1 to 86400/],
-    [['--ttl', '1.5'], /Expected a whole number/],
+    [['--ttl', '0'], /--ttl.*Expected an integer from 1 to 86400/],
+    [['--ttl', '1.5'], /Expected an integer/],
     [['--ip', 'host'], /Expected an IPv4 or IPv6 address/],
     [['--hostname', 'a:b'], /Expected a name without/],
     [['--endpoints', ','], /Expected at least one host:port/],
@@ -31,8 +31,8 @@ describe('wrong usage', () => {
     [['--deregister', 'never'], /Allowed choices are always, on-success/],
     [['--docker', 'npipe://x'], /not a Docker address: "npipe:\/\/x"/],
     [['exec'], /missing required argument 'command'/],
-    [['exec', '--port', '65536', '--', 'true'], /Expected a whole number from 0 to 65535/],
-    [['exec', '--', 'true'], /the port of the command is missing: set --port, or the variable PORT/],
+    [['exec', '--port', '65536', '--', 'true'], /Expected an integer from 0 to 65535/],
+    [['exec', '--', 'true'], /no port specified: set --port or the PORT environment variable/],
     [['exec', '--port', '1', '--attr', 'x', '--', 'true'], /Expected key=value/],
   ])('%j is refused with an explanation and exit status 2', async (argv, message) => {
     expect(await refused(...argv)).toMatch(message);

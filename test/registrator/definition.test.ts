@@ -61,7 +61,7 @@ service:
   it.each([
     ['a missing port', JSON.stringify({ service: [{ name: 'a' }] }), /^service\[0\]\.port: /],
     ['a port out of range', one({ port: 65536 }), /^service\[0\]\.port: /],
-    ['a name with a slash', one({ name: 'a/b' }), /^service\[0\]\.name: "a\/b" cannot be used: it contains "\/"/],
+    ['a name with a slash', one({ name: 'a/b' }), /^service\[0\]\.name: "a\/b" is not allowed: it contains "\/"/],
     ['an empty name', one({ name: '' }), /^service\[0\]\.name: /],
     ['a host name as the address', one({ ip: 'db.local' }), /^service\[0\]\.ip: expected an IPv4 or IPv6 address/],
     [
@@ -85,7 +85,7 @@ service:
     [
       'an invalid status',
       one({ check: { http: '/', accept_status: '200-' } }),
-      /^service\[0\]\.check\.accept_status: expected HTTP statuses/,
+      /^service\[0\]\.check\.accept_status: expected HTTP status codes/,
     ],
     ['a relative health path', one({ check: { http: 'health' } }), /^service\[0\]\.check\.http: expected a path/],
     ['an object without "service"', '{"a":1}', /^\(file\): expected "service", not "a"/],

@@ -216,7 +216,7 @@ describe('a wrapped command', () => {
       signals.emit('SIGTERM');
       expect(await code).toBe(5);
       expect(log.lines).toContain(
-        `warn no response from the store within ${FAREWELL_MS} ms; stopping the command anyway`,
+        `warn no response from the cluster within ${FAREWELL_MS} ms; stopping the command anyway`,
       );
     } finally {
       far.close();

@@ -22,7 +22,7 @@ import { findPeer } from '../support/peers.ts';
 import { contents, type RunningStore, recordingLog, startStore } from './store.ts';
 import { eventually } from './wait.ts';
 
-const WARNING = 'warn cannot write why services fail; their registration goes on';
+const WARNING = 'warn cannot publish health check failures; service registration is not affected';
 
 let store: RunningStore;
 let client: Client;
@@ -263,7 +263,9 @@ describe('Reports', () => {
     const reports = new Reports('h1', () => services, log);
     for (const round of [1, 2]) expect(records(reports), `round ${round}`).toHaveLength(FAILURES_MAX);
     expect(records(reports)[0]!.checks).toHaveLength(FAILED_CHECKS_MAX);
-    expect(log.lines).toEqual([`warn the store has the reasons of the first ${FAILURES_MAX} failing services only`]);
+    expect(log.lines).toEqual([
+      `warn too many unhealthy instances; publishing check output for only the first ${FAILURES_MAX}`,
+    ]);
   });
 });
 

@@ -167,8 +167,8 @@ describe('FileSource', () => {
     await eventually('ready', () => ready);
     // The files are read at the same time.
     expect(errors.map(({ reason }) => reason).sort()).toEqual([
-      'service[1].id: "h1:db:1" is used twice under "db"; give each service its own id',
-      `the file is larger than ${FILE_BYTES_MAX} bytes; split it`,
+      'service[1].id: duplicate ID "h1:db:1" for service "db"; give each instance a unique ID',
+      `the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`,
     ]);
     expect(now('b.toml')).toEqual([1]);
     expect(now('c.toml')).toEqual([]);

@@ -26,8 +26,10 @@ describe('the node id', () => {
 
   it('is refused if the stored text cannot be part of a key, or the directory cannot be used', async () => {
     await writeFile(join(folder, 'node-id'), 'a/b\n');
-    expect(() => nodeId(undefined, folder, 'h1')).toThrow(/node-id holds no valid node id: correct or remove the file/);
+    expect(() => nodeId(undefined, folder, 'h1')).toThrow(
+      /node-id does not contain a valid node ID; fix or remove the file/,
+    );
     expect(await readFile(join(folder, 'node-id'), 'utf8')).toBe('a/b\n');
-    expect(() => nodeId(undefined, join(folder, 'node-id'), 'h1')).toThrow(/--state-dir: cannot read the node id/);
+    expect(() => nodeId(undefined, join(folder, 'node-id'), 'h1')).toThrow(/--state-dir: cannot read the node ID/);
   });
 });

@@ -110,14 +110,14 @@ describe('layouts', () => {
     for (let pass = 0; pass < 2; pass++) {
       expect([...entriesOf([bare, web], layouts, onFault).keys()]).toEqual(['/zones/a/h1:web-1:80']);
     }
-    expect(reasons).toEqual(['the template for the key uses a field that the service does not have']);
+    expect(reasons).toEqual(['the key template uses a field that the service does not have']);
   });
 
   it.each([
-    ['template', 'Expected templates for key and value'],
-    ['template:/a/{{.id}}', 'Expected templates for key and value'],
-    ['template:{{.id}}=x', 'must begin with a fixed path'],
-    ['template:/a/{{.id=x', 'Expected templates for key and value'],
+    ['template', 'Expected a key template and a value template'],
+    ['template:/a/{{.id}}', 'Expected a key template and a value template'],
+    ['template:{{.id}}=x', 'must start with a fixed path'],
+    ['template:/a/{{.id=x', 'Expected a key template and a value template'],
     ['template:/a/{{if}}=x', 'key:1'],
     ['template:/a/{{nothing}}=x', 'nothing'],
   ])('%s is refused', (text, message) => {
@@ -126,7 +126,7 @@ describe('layouts', () => {
 
   it('an unknown layout is refused with a list of the valid ones', () => {
     expect(() => parseLayout('xml')).toThrow(
-      'Expected one of address, json, skydns, grpc, traefik, template, alone or with a place',
+      'Expected one of address, json, skydns, grpc, traefik, template, optionally followed by a prefix',
     );
     expect(() => parseLayout('json:')).toThrow(/Expected one of/);
   });

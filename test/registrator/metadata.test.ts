@@ -66,7 +66,7 @@ describe('names', () => {
   });
 
   it.each([
-    [['SERVICE_ID=a/b'], /^variable SERVICE_ID: "a\/b" cannot be used: it contains "\/"/],
+    [['SERVICE_ID=a/b'], /^environment variable SERVICE_ID: "a\/b" is not allowed: it contains "\/"/],
     [['SERVICE_NAME=a\tb'], /control character/],
     [['SERVICE_NAME={{.Config.Labels.missing}}'], /uses a field that the container does not have/],
     [['SERVICE_TAGS={{.Config'], /SERVICE_TAGS:1:/],

@@ -40,7 +40,7 @@ describe('HealthMonitor', () => {
     expect(reports).toHaveLength(reported);
     server.close();
     await eventually('failing', () => reports.at(-1)![0]!.state === 'failing');
-    expect(log.lines).toEqual(['info check passes', 'warn check fails']);
+    expect(log.lines).toEqual(['info health check passed', 'warn health check failed']);
     expect(log.reasons).toEqual([expect.stringMatching(/ECONNREFUSED/)]);
   });
 

@@ -30,7 +30,7 @@ describe('the exit status of --once', () => {
     const status = await runRegistrator(words, { env: {}, signals: new EventEmitter(), log, writeError });
     return { status, output, last: log.lines.at(-1) };
   }
-  const incomplete = 'error not every service is registered: the lines above say why';
+  const incomplete = 'error some services were not registered; see the preceding log entries for details';
 
   it('is 0 if every service is registered', async () => {
     await writeFile(join(folder, 'a.toml'), '[[service]]\nname = "a"\nport = 1\n');
@@ -40,7 +40,7 @@ describe('the exit status of --once', () => {
   it.each(['--once', '--dry-run'])('is 1 if the folder does not exist, also with %s', async (flag) => {
     expect(await once(join(folder, 'typo'), flag)).toEqual({
       status: 1,
-      output: expect.stringMatching(/^error: cannot read the folder of service files: ENOENT.*typo'\n$/),
+      output: expect.stringMatching(/^error: cannot read the service file directory: ENOENT.*typo'\n$/),
       last: undefined,
     });
   });
@@ -50,7 +50,7 @@ describe('the exit status of --once', () => {
     await writeFile(file, '[[service]]\nname = "a"\nport = 1\n');
     expect(await once(file, ...flags)).toEqual({
       status: 2,
-      output: `error: --files must be a folder, and "${file}" is not one\n`,
+      output: `error: --files: "${file}" is not a directory\n`,
       last: undefined,
     });
   });

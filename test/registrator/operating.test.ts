@@ -69,7 +69,7 @@ describe('operating the agent', () => {
       status: 0,
       output: [
         `+ ${prefix}/web/h1:a:80 = 10.0.0.7:${a}`,
-        `~ ${prefix}/web/h1:b:80 = 10.0.0.7:${b} (now 10.0.0.7:1)`,
+        `~ ${prefix}/web/h1:b:80 = 10.0.0.7:${b} (currently 10.0.0.7:1)`,
         `- ${prefix}/web/h1:gone:80\n`,
       ].join('\n'),
     });
@@ -85,7 +85,7 @@ describe('operating the agent', () => {
     const a = engine.start('a');
     expect(await run([...flags(), '--once', '--ttl', '600'])).toEqual({ status: 0, output: '' });
     expect(await pairs()).toEqual({ [`${prefix}/web/h1:a:80`]: `10.0.0.7:${a}` });
-    expect(await run([...flags(), '--dry-run'])).toEqual({ status: 0, output: 'nothing would change\n' });
+    expect(await run([...flags(), '--dry-run'])).toEqual({ status: 0, output: 'no changes\n' });
   });
 
   it('--once fails if the address rules apply to no container, and says why', async () => {
@@ -106,11 +106,11 @@ describe('operating the agent', () => {
       status: 0,
       output: `a (up)
   80/tcp is registered as shop at 10.0.0.7:${port}
-    name from variable SERVICE_NAME
-    address chosen by the rule 10.0.0.7 from the flags of the agent
-    zone from variable SERVICE_ZONE
+    name from environment variable SERVICE_NAME
+    address selected by rule 10.0.0.7 from the agent's flags
+    zone from environment variable SERVICE_ZONE
     ${prefix}/shop/h1:a:80 = 10.0.0.7:${port}
-  443/tcp is not registered: it is not published on the host (docker run -p), and no address rule applies
+  443/tcp is not registered: the port is not published on the host (docker run -p) and no address rule applies
 `,
     });
     expect(await run([...flags(), '--exclude', 'name:a', 'explain', 'a'])).toEqual({
@@ -124,7 +124,7 @@ describe('operating the agent', () => {
     });
     expect(await run(['explain', ...flags(), 'b'])).toMatchObject({
       status: 2,
-      output: expect.stringContaining('no container "b"'),
+      output: expect.stringContaining('container "b" not found'),
     });
   });
 

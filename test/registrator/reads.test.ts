@@ -56,7 +56,7 @@ it('an agent writes one record for all instances of a service', async () => {
 it.each([
   ['reads = 3', 'service[0].reads: expected a list of keys'],
   ['reads = [""]', 'service[0].reads: expected a key, or a prefix that ends with "/"'],
-  [`reads = [${'"/a",'.repeat(READS_MAX + 1)}]`, `service[0].reads: more than ${READS_MAX} keys`],
+  [`reads = [${'"/a",'.repeat(READS_MAX + 1)}]`, `service[0].reads: too many keys; the limit is ${READS_MAX}`],
 ])('a service file is told what is wrong with %.12s', (line, fault) => {
   const text = `[[service]]\nname = "shop"\nport = 80\n${line}\n`;
   expect(parseDefinitions('a.toml', text).faults).toEqual([fault]);

@@ -256,8 +256,10 @@ describe('Reconciler', () => {
       const second = run({ verifyMs: 50, ttlSeconds: 3 });
       await second.want(service('a', 2));
       const warned = ({ log }: Running, text: string) => log.lines.some((line) => line.startsWith(`warn ${text}`));
-      await eventually('a warning of the first', () => warned(first, 'another agent has registered a service'));
-      await eventually('a warning of the second', () => warned(second, 'another running agent registers the same'));
+      await eventually('a warning of the first', () => warned(first, 'key is owned by another agent'));
+      await eventually('a warning of the second', () =>
+        warned(second, 'another running agent is registering the same'),
+      );
     });
 
     it('does not delete a key that another agent has claimed', async () => {
@@ -394,18 +396,18 @@ describe('Reconciler', () => {
       relay.cut();
       await eventually('a line', () => log.lines.length > 0);
       expect({ first: log.lines[0], reason: log.reasons[0] }).toEqual({
-        first: 'warn the store does not answer; retrying',
+        first: 'warn the cluster is unreachable; retrying',
         reason: expect.stringContaining(relay.endpoint),
       });
       expect(reconciler.status.trouble).toBe(log.reasons[0]);
       await eventually('expired', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
       expect(log.lines.filter((line) => line.includes('lease lost'))).toEqual([]);
       relay.mend();
-      await eventually('the end', () => log.lines.includes('info the store accepts registrations again'));
+      await eventually('the end', () => log.lines.includes('info the cluster is accepting registrations again'));
       expect(log.lines.slice(-3)).toEqual([
-        'warn lease lost; writing its keys again',
+        'warn lease lost; rewriting its keys',
         'info lease granted',
-        'info the store accepts registrations again',
+        'info the cluster is accepting registrations again',
       ]);
     });
 
@@ -416,7 +418,7 @@ describe('Reconciler', () => {
       await want(service('a', 1));
       relay.cut();
       await reconciler.close();
-      expect(log.lines).toContain('warn cannot remove the keys of this agent; they expire with their lease');
+      expect(log.lines).toContain("warn cannot remove this agent's keys; they will expire with their lease");
     });
   });
 

@@ -149,7 +149,7 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
       const redis = connect(server.port, 'wrong');
       try {
         const refused = new RedisRegistry(redis).read(['/a'], {});
-        await expect(refused).rejects.toThrow('the Redis server rejected the login: check the user and the password');
+        await expect(refused).rejects.toThrow('Redis authentication failed; check the username and password');
       } finally {
         redis.disconnect();
       }

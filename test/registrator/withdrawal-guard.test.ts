@@ -28,8 +28,9 @@ describe('the guard against withdrawing too many instances', () => {
     expect(apply('failing', 'failing', 'failing', 'failing')).toBe('failing failing held held');
     expect(apply('up', 'failing', 'failing', 'failing')).toBe('up failing failing held');
     expect(apply('up', 'up', 'up', 'up')).toBe('up up up up');
-    const kept = 'the checks fail, but the service stays registered: too many of its instances fail at once';
-    const follows = 'the state of the service follows its checks again';
+    const kept =
+      'keeping an unhealthy instance registered because too many instances of the service are failing at once';
+    const follows = 'instance is no longer held by --max-withdrawn; its health checks determine its state again';
     expect(lines).toEqual([kept, kept, follows, follows]);
   });
 

@@ -89,7 +89,7 @@ export class Callers {
     // A leftover Consul token names no user of the store, so it need not wait until the store can verify it.
     const isUnverified = token !== undefined && this.#hasAuth === undefined;
     if (isUnverified && (this.#options.requireToken || !CONSUL_TOKEN.test(token))) {
-      throw new Refusal(500, 'No cluster leader: cannot verify the token until the agent has reached the store');
+      throw new Refusal(500, 'No cluster leader: cannot verify the token until the agent has connected to the cluster');
     }
     if (token === undefined || !this.#hasAuth) return this.#checkAnonymous(token);
     const accesses = await needs();
@@ -111,8 +111,8 @@ export class Callers {
 
   #checkAnonymous(token: string | undefined): void {
     if (!this.#options.requireToken) return;
-    const reason = token === undefined ? 'the request has no token' : 'authentication is disabled on the store';
-    throw new Refusal(403, `Permission denied: the agent runs with --api-require-token, and ${reason}`);
+    const reason = token === undefined ? 'the request has no token' : 'authentication is disabled on the cluster';
+    throw new Refusal(403, `Permission denied: the agent is running with --api-require-token, but ${reason}`);
   }
 
   async #readAuthStatus(timeoutMs?: number): Promise<boolean> {

@@ -34,7 +34,8 @@ export function checkRoutes(parts: AgentParts): Hono {
     const id = check.checkid || check.id || name;
     if (serviceid) await addCheck(parts, serviceid, { ...check, id });
     else if (registrations.byCheck(id) === undefined) await hostChecks.register({ ...check, id });
-    else throw new Refusal(409, `a service has a check with the id ${JSON.stringify(id)}; choose another one`);
+    else
+      throw new Refusal(409, `the check ID ${JSON.stringify(id)} is already used by a service; choose a different ID`);
     return context.body(null);
   });
   app.put('/agent/check/deregister/:id{.+}', async (context) => {
@@ -88,7 +89,10 @@ function ownerOf(check: string, registrations: Registrations): Registered {
 
 function consulBody({ service, request }: Registered): unknown {
   if (request.form === 'consul') return request.body;
-  throw new Refusal(409, `${fullName(service)} was registered with POST /services; change its checks there`);
+  throw new Refusal(
+    409,
+    `${fullName(service)} was registered with POST /services; use that endpoint to change its checks`,
+  );
 }
 
 function report({ registrations, hostChecks }: AgentParts, id: string, status: CheckStatus, output: string): void {

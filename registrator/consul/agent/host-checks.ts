@@ -75,7 +75,7 @@ export class HostChecks implements Source {
   /** Rejects with a {@link Refusal}. */
   async register(check: ConsulCheck & { id: string }): Promise<void> {
     if (!this.has(check.id) && this.all().length >= HOST_CHECKS_MAX) {
-      throw new Refusal(503, `this host already has ${HOST_CHECKS_MAX} checks that belong to no service`);
+      throw new Refusal(503, `this node has reached the limit of ${HOST_CHECKS_MAX} node-level checks`);
     }
     await this.#register(check);
   }

@@ -27,7 +27,7 @@ export function parseRecord<T>(pair: KeyValue, schema: z.ZodType<T>, onDamaged?:
   try {
     json = JSON.parse(Buffer.from(pair.value).toString('utf8'));
   } catch {
-    onDamaged?.(pair, 'the value is not JSON');
+    onDamaged?.(pair, 'the value is not valid JSON');
     return undefined;
   }
   const { data, error } = schema.safeParse(json);

@@ -31,7 +31,8 @@ export class KvAccess {
     if (this.#anyoneWrites) return;
     throw new Refusal(
       403,
-      "Permission denied: without a login of the store, Consul's KV store is read-only; start the agent with --consul-kv-writes",
+      'Permission denied: the Consul KV API is read-only without credentials; to allow unauthenticated writes, ' +
+        'start the agent with --consul-kv-writes',
     );
   }
 }

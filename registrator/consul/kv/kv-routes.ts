@@ -107,7 +107,7 @@ function nameOf({ req }: Context): string {
   try {
     return decodeURIComponent(path.slice('/v1/kv/'.length));
   } catch {
-    throw new Refusal(400, 'Invalid key name: it is not UTF-8');
+    throw new Refusal(400, 'Invalid key name: not valid UTF-8');
   }
 }
 

@@ -86,7 +86,7 @@ export function answerError(error: Error, context: Context): Response {
   if (!(error instanceof RosterError)) throw error;
   if (error.kind === 'unreachable') return context.text('No cluster leader', 500);
   if (error.status === GrpcStatus.PERMISSION_DENIED) {
-    return context.text(`Permission denied: the agent's user of the store lacks a permission`, 403);
+    return context.text("Permission denied: the agent's cluster user lacks a required permission", 403);
   }
   return context.text(error.message, error.code === 'RequestTooLarge' ? 413 : 500);
 }

@@ -42,7 +42,8 @@ export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): S
   const session = pair && parseRecord(pair, stored, onDamaged);
   if (pair === undefined || session === undefined) return undefined;
   if (pair.lease === 0n) onDamaged(pair, 'the session has no lease');
-  else if (sessionKey(session.id) !== byteStringToUtf8(pair.key)) onDamaged(pair, 'the id does not match the key');
+  else if (sessionKey(session.id) !== byteStringToUtf8(pair.key))
+    onDamaged(pair, 'the session ID does not match the key');
   else return { ...session, lease: pair.lease, created: pair.create_revision };
   return undefined;
 }

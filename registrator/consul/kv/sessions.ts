@@ -182,7 +182,7 @@ export class Sessions {
   async #watchLocks(): Promise<void> {
     const { signal } = this.#stop;
     const warn = (error: RosterError): number => {
-      this.#log.warn({ reason: error.message }, "cannot watch the locks of Consul's KV store");
+      this.#log.warn({ reason: error.message }, 'cannot watch Consul KV locks');
       return REFUSED_MS;
     };
     const options = { signal, tracker: this.#tracker, keysOnly: 'all', onDenied: warn } as const;

@@ -59,7 +59,7 @@ export class KvStore {
         if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
       }
     }
-    throw new Refusal(500, 'other clients keep changing the same keys; try again');
+    throw new Refusal(500, 'too many concurrent changes to the same keys; try again');
   }
 
   async read(key: string): Promise<{ entry: Entry | undefined; revision: number }> {

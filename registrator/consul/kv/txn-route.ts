@@ -60,7 +60,7 @@ async function readOperations({ req }: Context, root: string): Promise<Operation
   return body.map((one: unknown) => {
     const [kind, fields] = Object.entries(Object(one) as object)[0] ?? [];
     if (kind?.toLowerCase() !== 'kv') {
-      throw refuse(`${kind ?? 'an operation without content'} is not available; only KV operations are`);
+      throw refuse(`${kind ?? 'an empty operation'} is not supported; only KV operations are supported`);
     }
     return operationOf(fields, root, refuse);
   });
@@ -82,7 +82,7 @@ function operationOf(given: unknown, root: string, refuse: (reason: string) => R
     const value = fields[name] ?? 0;
     if (value instanceof WholeNumber && BigInt(value.digits) < 2n ** 64n) return value.digits;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return String(value);
-    throw refuse(`${name} is not a whole number of 64 bits`);
+    throw refuse(`${name} is not an unsigned 64-bit integer`);
   };
   const base64 = text('value');
   if (!/^(?:[\w+/]{4})*(?:[\w+/]{2}==|[\w+/]{3}=)?$/.test(base64) || base64.includes('_')) {

@@ -74,10 +74,10 @@ describe('the API for programs that register themselves', () => {
     expect((await ask('PUT', '/services', { name: 'shop', port: 8080 })).status).toBe(200);
     expect(await ask('PUT', '/services/shop/h1:shop:8080/pass')).toEqual({
       status: 409,
-      text: 'shop/h1:shop:8080 has no check with a ttl, so the agent expects no reports from it\n',
+      text: 'shop/h1:shop:8080 has no TTL check, so it does not accept heartbeats\n',
     });
     expect((await ask('GET', '/')).text).toContain('/services/NAME/ID');
-    expect((await ask('GET', '/none')).text).toBe('no such request: GET /none; GET / lists them\n');
+    expect((await ask('GET', '/none')).text).toBe('unknown endpoint: GET /none; GET / lists the available endpoints\n');
   });
 
   it('accepts the content of a service file with one service, and any content type', async () => {
@@ -91,18 +91,30 @@ describe('the API for programs that register themselves', () => {
     const { ask } = await start();
     const cases: [unknown, number, string][] = [
       ['', 400, 'the request has no body; expected JSON'],
-      ['{', 400, 'the body is not valid JSON: '],
+      ['{', 400, 'the request body is not valid JSON: '],
       ['[]', 400, 'expected one service as a JSON object'],
-      [{ name: 'a' }, 400, 'service.port: expected one port from 1 to 65535'],
-      [{ name: 'a/b', port: 1 }, 400, 'service.name: "a/b" cannot be used: it contains "/"'],
+      [{ name: 'a' }, 400, 'service.port: expected a single port from 1 to 65535'],
+      [{ name: 'a/b', port: 1 }, 400, 'service.name: "a/b" is not allowed: it contains "/"'],
       [{ name: 'a', port: 1, chek: {} }, 400, 'service: Unrecognized key: "chek"'],
       [{ name: 'a', port: 1, keep: 'yes' }, 400, 'keep: expected true or false'],
-      [{ name: 'a', port: 1, keep: true }, 400, 'keep: this agent has no folder to keep registrations in'],
-      [{ name: 'a', port: 1, deregister_after: '1ms' }, 400, 'deregister_after: expected one second to one day'],
-      [{ name: 'a', port: 1, deregister_after: '5s' }, 400, 'deregister_after: the service has no check'],
-      [{ name: 'a', port: 1, check: { command: ['true'] } }, 403, 'this agent runs no commands for callers of its API'],
-      [{ name: 'a', port: 1, check: Array(CHECKS_MAX + 1).fill({ tcp: true }) }, 400, 'at most 20 checks'],
-      [{ name: 'a'.repeat(BODY_BYTES_MAX), port: 1 }, 413, `the body is larger than ${BODY_BYTES_MAX} bytes`],
+      [
+        { name: 'a', port: 1, keep: true },
+        400,
+        'keep: this agent cannot persist registrations without a state directory',
+      ],
+      [
+        { name: 'a', port: 1, deregister_after: '1ms' },
+        400,
+        'deregister_after: expected a duration between one second and one day',
+      ],
+      [{ name: 'a', port: 1, deregister_after: '5s' }, 400, 'deregister_after: requires a health check'],
+      [{ name: 'a', port: 1, check: { command: ['true'] } }, 403, 'command checks are disabled for API clients'],
+      [{ name: 'a', port: 1, check: Array(CHECKS_MAX + 1).fill({ tcp: true }) }, 400, 'limited to 20 checks'],
+      [
+        { name: 'a'.repeat(BODY_BYTES_MAX), port: 1 },
+        413,
+        `the request body exceeds the limit of ${BODY_BYTES_MAX} bytes`,
+      ],
     ];
     for (const [body, status, message] of cases) {
       const answer = await ask('POST', '/services', body);
@@ -119,11 +131,11 @@ describe('the API for programs that register themselves', () => {
     const file = join(folder, 'db.toml');
     expect(await ask('POST', '/services', { name: 'db', port: 5432 })).toEqual({
       status: 409,
-      text: `db/h1:db:5432 is already defined by file:${file}; choose another id\n`,
+      text: `db/h1:db:5432 is already defined by file:${file}; choose a different ID\n`,
     });
     expect(await ask('DELETE', '/services/db/h1:db:5432')).toEqual({
       status: 409,
-      text: `db/h1:db:5432 is defined by file:${file}; remove it there\n`,
+      text: `db/h1:db:5432 is defined by file:${file} and cannot be removed through the API\n`,
     });
     expect(JSON.parse((await ask('GET', '/services/db/h1:db:5432')).text)).toMatchObject({ port: 5432, state: 'up' });
     expect((await ask('GET', '/services/db/other')).status).toBe(404);
@@ -157,7 +169,7 @@ describe('the API for programs that register themselves', () => {
     await ask('POST', '/services', { name: 'job', id: 'a', port: 9, check: { ttl: '1s' }, deregister_after: '1s' });
     await ask('PUT', '/services/job/a/pass');
     await eventually('deregistered', async () => (await ask('GET', '/services/job/a')).status === 404);
-    expect(log.lines).toContain('warn service deregistered, because its check keeps failing');
+    expect(log.lines).toContain('warn service deregistered because its health check kept failing');
   });
 
   it('restores registrations with keep after a restart, and no others', async () => {
@@ -181,7 +193,7 @@ describe('the API for programs that register themselves', () => {
     await after.agent.ready;
     expect([...after.agent.services().keys()]).toEqual(['b/b']);
     expect(after.agent.services().get('b/b')!.state).toBe('up');
-    expect(after.log.reasons).toContain('the file is damaged');
+    expect(after.log.reasons).toContain('the file is corrupt');
   });
 
   it('refuses the requests of web pages of other sites', async () => {

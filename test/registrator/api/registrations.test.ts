@@ -29,7 +29,9 @@ describe('registrations', () => {
 
   it('are limited in number, but can be replaced at the limit', async () => {
     for (let i = 0; i < REGISTRATIONS_MAX; i++) await source.register('api', { name: 'a', id: `${i}`, port: 1 });
-    await expect(source.register('api', { name: 'a', id: 'more', port: 1 })).rejects.toThrow('already has 5000');
+    await expect(source.register('api', { name: 'a', id: 'more', port: 1 })).rejects.toThrow(
+      'has reached the limit of 5000',
+    );
     await source.register('api', { name: 'a', id: '0', port: 2 });
     expect(groups.get('api:a/0')).toMatchObject([{ port: 2, tags: ['all'] }]);
     expect(await source.deregister('a/0')).toBe(true);
@@ -39,7 +41,7 @@ describe('registrations', () => {
   it('refuses a check id that another service has, and moves a Consul service to its new key', async () => {
     await source.register('consul', { Name: 'a', Port: 1, Check: { CheckID: 'c', TTL: '1m' } });
     await expect(source.register('consul', { Name: 'b', Port: 1, Check: { CheckID: 'c', TTL: '1m' } })).rejects.toThrow(
-      'another service has a check with the id "c"',
+      'the check ID "c" is already used by another service',
     );
     source.report('a/h1:a:1', 'passing', 'fine');
     await source.register('consul', { Name: 'a', Port: 2, Check: { CheckID: 'c', TTL: '1m' } });

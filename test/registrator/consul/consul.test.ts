@@ -145,17 +145,27 @@ describe("Consul's agent API", () => {
     const cases: [string, unknown, number, string][] = [
       ['service/register', { Port: 1 }, 400, 'Missing service name'],
       ['service/register', { Name: 'a', Prot: 1 }, 400, 'Request decode failed: Unrecognized key: "prot"'],
-      ['service/register', { Name: 'a', Port: -1 }, 400, 'service.port: expected one port'],
+      ['service/register', { Name: 'a', Port: -1 }, 400, 'service.port: expected a single port'],
       ['service/register', { Name: 'a', Port: 1, Address: 'db.example' }, 400, 'expected an IPv4 or IPv6 address'],
-      ['service/register', { Name: 'a', Port: 1, Kind: 'connect-proxy' }, 400, 'Roster has no service mesh'],
-      ['service/register', { Name: 'a', Port: 1, Check: { Args: ['true'] } }, 403, 'start it with --api-commands'],
+      [
+        'service/register',
+        { Name: 'a', Port: 1, Kind: 'connect-proxy' },
+        400,
+        'Roster does not provide a service mesh',
+      ],
+      [
+        'service/register',
+        { Name: 'a', Port: 1, Check: { Args: ['true'] } },
+        403,
+        'start the agent with --api-commands',
+      ],
       ['service/register', { Name: 'a', Port: 1, Check: { TTL: '1m', Status: 'good' } }, 400, "must be 'passing'"],
       ['service/register', { Name: 'a', Port: 1, Check: { Name: 'x' } }, 400, 'expected exactly one of'],
       ['service/deregister/gone', undefined, 404, 'Unknown service ID "gone". Ensure that the service ID is passed'],
       ['check/pass/service:gone', undefined, 404, 'CheckID "service:gone" does not have associated TTL'],
       ['check/register', { TTL: '1m' }, 400, 'Missing check name'],
       ['check/register', { Name: 'x', ServiceID: 'gone', TTL: '1m' }, 400, 'ServiceID "gone" does not exist'],
-      ['check/register', { Name: 'x', Args: ['true'] }, 403, 'start it with --api-commands'],
+      ['check/register', { Name: 'x', Args: ['true'] }, 403, 'start the agent with --api-commands'],
       ['service/maintenance/gone?enable=1', undefined, 404, 'Unknown service ID'],
     ];
     for (const [path, body, status, message] of cases) {

@@ -70,11 +70,11 @@ describe("filters of Consul's API", () => {
     const chained = (count: number) => Array.from({ length: count }, () => 'Node.Node == h1').join(' and ');
     const nested = (depth: number) => `${'('.repeat(depth)}Node.Node == h1${')'.repeat(depth)}`;
     expect(answer(chained(COMPARISONS_MAX))).toHaveLength(2);
-    expect(answer(chained(COMPARISONS_MAX + 1))).toBe(`more than ${COMPARISONS_MAX} comparisons`);
+    expect(answer(chained(COMPARISONS_MAX + 1))).toBe(`filters are limited to ${COMPARISONS_MAX} comparisons`);
     expect(answer(nested(DEPTH_MAX - 1))).toHaveLength(2);
-    expect(answer(nested(DEPTH_MAX))).toContain(`more than ${DEPTH_MAX} levels`);
+    expect(answer(nested(DEPTH_MAX))).toContain(`limited to ${DEPTH_MAX} levels`);
     expect(answer('('.repeat(FILTER_CHARS_MAX))).toContain('levels');
-    expect(answer(' '.repeat(FILTER_CHARS_MAX + 1))).toContain('longer than');
+    expect(answer(' '.repeat(FILTER_CHARS_MAX + 1))).toContain(`limited to ${FILTER_CHARS_MAX} characters`);
   });
 
   it('give all patterns of an expression one time limit', () => {

@@ -132,7 +132,7 @@ it('logs a damaged record once', async () => {
   const { json, log, stop } = await start();
   onTestFinished(() => stop());
   for (const path of ['kv/bad', 'kv/?recurse', 'session/list', 'session/list']) await json('GET', path);
-  expect(log.reasons.toSorted()).toEqual(['invalid held.lease', 'the value is not JSON']);
+  expect(log.reasons.toSorted()).toEqual(['invalid held.lease', 'the value is not valid JSON']);
 });
 
 it('limits the reports of damaged records', () => {

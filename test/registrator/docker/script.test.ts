@@ -55,7 +55,7 @@ describe.each([
 
   it('ends a script that exceeds its time limit, with its children', async () => {
     const probe = containerScript(client, id)('/bin/busybox sleep 5000 & /bin/busybox sleep 5000; true', {});
-    await expect(probe.run(1_500)).rejects.toThrow('the script did not end within 1500 ms');
+    await expect(probe.run(1_500)).rejects.toThrow('the script timed out after 1500 ms');
     await eventually('the script is gone', async () => (await sleepers()) === 0);
   });
 
@@ -83,8 +83,8 @@ describe.each([
       execStatus: client.execStatus.bind(client),
     };
     const probe = containerScript(commands, id)('exec /bin/busybox sleep 5000', {});
-    await expect(probe.run(3_000)).rejects.toThrow('the script did not end within 3000 ms');
-    for (let i = 0; i < 3; i++) await expect(probe.run(30_000)).rejects.toThrow('an earlier check is still running');
+    await expect(probe.run(3_000)).rejects.toThrow('the script timed out after 3000 ms');
+    for (let i = 0; i < 3; i++) await expect(probe.run(30_000)).rejects.toThrow('a previous check is still running');
     expect(await sleepers()).toBe(1);
   });
 });

@@ -93,9 +93,9 @@ describe('an address rule that applies to no address', () => {
     ],
     ['network:proxy', ['81'], 'shop_proxy (172.21.0.5)'],
     ['interface:eth9', ['81'], "the host's interfaces are eth0 (10.0.0.7), eth1 (10.1.0.7), eth0 (2001:db8::7)"],
-    ['interface:eth0', [], 'it is not published on the host (docker run -p)'],
+    ['interface:eth0', [], 'the port is not published on the host (docker run -p)'],
     ['cidr:192.0.2.0/24', [], 'shop_db (172.20.0.5)'],
-    ['label:site.ip', ['81'], 'the container needs that label with an IP address'],
+    ['label:site.ip', ['81'], 'a container label whose value is an IP address'],
   ])('%s, published on %j, is explained', (rules, ports, reason) => {
     const [port] = accountOf(exposed({}, ports), address(rules)).ports;
     expect(port?.reason).toContain(reason);
@@ -161,7 +161,7 @@ describe('published ports', () => {
       NetworkSettings: { Ports: { '80/tcp': [{ HostPort: '81' }], '443/tcp': [{ HostPort: '444' }] } },
     });
     expect(places(two)).toEqual(['web h1:web-1:80 10.0.0.7:81']);
-    expect(reasons(two)).toEqual({ '443/tcp': 'variable SERVICE_443_IGNORE is set' });
+    expect(reasons(two)).toEqual({ '443/tcp': 'environment variable SERVICE_443_IGNORE is set' });
   });
 
   it('a container started by image id is named after itself', () => {
@@ -193,13 +193,13 @@ describe('published ports', () => {
     const [service] = containerServices(container({ Config: { Image: 'web', Env } }));
     expect(service!.checks!.map(({ probe, intervalMs }) => ({ text: probe.text, intervalMs }))).toEqual([
       { text: 'GET http://10.0.0.7:32768/up for status 200-204', intervalMs: 3_000 },
-      { text: 'heartbeat of web/h1:web-1:8080 within 30000 ms', intervalMs: 100 },
+      { text: 'heartbeat from web/h1:web-1:8080 within 30000 ms', intervalMs: 100 },
       { text: 'script test -e /ok', intervalMs: 3_000 },
     ]);
     const wrong = container({ Config: { Image: 'web', Env: ['SERVICE_CHECK_TCP=1', 'SERVICE_CHECK_INTERVAL=soon'] } });
     expect(reasons(wrong)['8080/tcp']).toMatch(/SERVICE_CHECK_INTERVAL: expected .* not "soon"/);
     const status = container({ Config: { Image: 'web', Env: ['SERVICE_CHECK_ACCEPT_STATUS=ok'] } });
-    expect(reasons(status)['8080/tcp']).toMatch(/SERVICE_CHECK_ACCEPT_STATUS: expected HTTP statuses/);
+    expect(reasons(status)['8080/tcp']).toMatch(/SERVICE_CHECK_ACCEPT_STATUS: expected HTTP status codes/);
   });
 
   it('names get a suffix if several ports are published, even if they are tcp and udp of the same number', () => {
@@ -307,10 +307,10 @@ describe('address rules', () => {
   });
 
   it('an invalid rule is quoted in the error', () => {
-    expect(() => parseAddressRules('eth0')).toThrow(/"eth0" is not an address rule: expected host, container/);
+    expect(() => parseAddressRules('eth0')).toThrow(/"eth0" is not a valid address rule: expected host, container/);
     expect(() => parseAddressRules('cidr:10.0.0.0/33')).toThrow(/cidr:10.0.0.0\/33/);
     expect(reasons(found({ 'roster.address': 'eth0' }))['8080/tcp']).toMatch(
-      /^label roster.address: "eth0" is not an address rule/,
+      /^label roster.address: "eth0" is not a valid address rule/,
     );
   });
 });
@@ -331,9 +331,11 @@ describe('tagged addresses', () => {
   });
 
   it('with a mistake leave out the port, and name the setting', () => {
-    expect(reasons(found('lan'))['8080/tcp']).toMatch(/^variable SERVICE_ADDRESSES: "lan" is not a tag with address/);
+    expect(reasons(found('lan'))['8080/tcp']).toMatch(
+      /^environment variable SERVICE_ADDRESSES: "lan" is not a valid tagged address/,
+    );
     expect(reasons(found('lan=eth0'))['8080/tcp']).toMatch(
-      /^variable SERVICE_ADDRESSES: "eth0" is not an address rule/,
+      /^environment variable SERVICE_ADDRESSES: "eth0" is not a valid address rule/,
     );
   });
 });
@@ -361,7 +363,7 @@ describe('the containers that hold the network of a pod', () => {
     ['Podman, with a name', { Config: { Image: 'localhost/podman-pause:4.3.1-0' } }],
     ['Kubernetes', { Config: ofKubernetes }],
   ])('of %s are no services', (_, over) => {
-    expect(accountOf(container(over))).toEqual({ reason: expect.stringContaining('network of a pod'), ports: [] });
+    expect(accountOf(container(over))).toEqual({ reason: expect.stringContaining("pod's infra container"), ports: [] });
   });
 
   it('are not mistaken for other containers', () => {

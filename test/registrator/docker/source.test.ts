@@ -328,7 +328,7 @@ describe('faults', () => {
     await follow();
     await isReady();
     await engine.hide();
-    await eventually('a warning', () => log.lines.some((line) => line.includes('cannot follow the Docker engine')));
+    await eventually('a warning', () => log.lines.some((line) => line.includes('cannot watch Docker')));
     expect(Object.keys(published())).toEqual(['a', 'b']);
     engine.die('b');
     const c = engine.start('c');

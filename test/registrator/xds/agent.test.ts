@@ -106,8 +106,8 @@ describe('an agent with --xds-listen', () => {
 });
 
 it.each([
-  [['--endpoints', 'redis://127.0.0.1:1'], '--xds-listen needs an etcd v3 store instead of Redis'],
-  [['--layout', 'grpc'], '--xds-listen needs the layout json or address'],
+  [['--endpoints', 'redis://127.0.0.1:1'], '--xds-listen requires an etcd v3 store, not Redis'],
+  [['--layout', 'grpc'], '--xds-listen requires the json or address layout'],
   [['--xds-cert-file', 'none.pem'], '--xds-cert-file and --xds-key-file must be set together'],
 ])('refuses --xds-listen with %j', async (flags, text) => {
   let written = '';

@@ -163,7 +163,7 @@ describe('the xDS server', () => {
     const end = await eventually('the end', () => client.end);
     expect(end).toEqual({
       code: GrpcStatus.RESOURCE_EXHAUSTED,
-      details: 'a client can use 1000 services, and this one asks for 1001',
+      details: 'each client is limited to 1000 services, but this client requested 1001',
     });
     expect(usage.clients).toBe(0);
     const envoy = new AdsClient(server.port);
