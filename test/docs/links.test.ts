@@ -57,7 +57,7 @@ describe('documentation', () => {
     const table = source.slice(source.indexOf('const TABLE'), source.indexOf('as const satisfies'));
     const codes = [...table.matchAll(/^ {2}(\w+): \[/gm)].map((match) => match[1]!);
     const rows = new Map(
-      [...read('docs/errors.md').matchAll(/^\| `([^`]+)` +\| (\w+), (\w+) +\|/gm)].map(([, text, code, status]) => [
+      [...read('docs/errors.md').matchAll(/^- `([^`]+)`\s+\((\w+),\s+(\w+)\)/gm)].map(([, text, code, status]) => [
         code,
         { status, text },
       ]),
