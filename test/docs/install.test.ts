@@ -4,14 +4,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, it } from 'vitest';
 import { cloneCommands } from '../packaging/checkout.ts';
-import { httpCommand } from '../support/docker.ts';
 import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
-import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { byTier } from '../support/tier.ts';
-import { startIsolatedDocker } from './engine.ts';
-import { followPage, ownPorts, waitFor } from './pages.ts';
+import { commandsOf, followPage, ownPorts, readPage, waitFor } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
@@ -53,68 +50,47 @@ it('every command of the install page works', { timeout: 3 * TIMEOUT_MS }, async
 
 it('every command of the README works in a clone', { timeout: TIMEOUT_MS }, async (context) => {
   requireNamespaces(context, 'net');
-  requirePeers(context, 'etcdctl');
   requireDownload(context, 'npm');
-  const engine = await startIsolatedDocker(context);
   const { endpoint, env } = await ownPorts();
-  const services = 'rosterctl get --prefix /services/';
-  try {
-    await engine.start('shop', {
-      command: httpCommand(80, 'hello'),
-      publish: ['80/tcp'],
-      hostIp: '0.0.0.0',
-      env: ['SERVICE_NAME=shop'],
-    });
-    await followPage('README.md', {
-      endpoint,
-      env: { ...npm(), ...env },
-      isBare: true,
-      timeoutMs: TIMEOUT_MS,
-      replace: {
-        // The demo uses port 2379, here in a network of its own. Only npm gets the signal that ends it.
-        '\nnpm start': "\nTMPDIR=$PWD timeout --foreground 10m unshare --net sh -c 'ip link set lo up; exec npm start'",
-        '--docker unix:///var/run/docker.sock': `--ip 10.0.0.7 --docker ${engine.host}`,
-        'exec --name web --port 8080': `exec --ip 10.0.0.7 --name web --port ${await freePort()}`,
-        '/etc/roster/': '',
-        '/etc/confd': 'confd',
-        '/var/lib/roster': 'member',
+  const port = await freePort();
+  await followPage('README.md', {
+    endpoint,
+    env: { ...npm(), ...env },
+    isBare: true,
+    timeoutMs: TIMEOUT_MS,
+    replace: {
+      // The demo uses port 2379, here in a network of its own. Only npm gets the signal that ends it.
+      '\nnpm start': "\nTMPDIR=$PWD timeout --foreground 10m unshare --net sh -c 'ip link set lo up; exec npm start'",
+      'exec --name web --port 8080': `exec --ip 10.0.0.7 --name web --port ${port}`,
+    },
+    steps: {
+      'npm ci\nnpm start': {
+        // With a current `dist`, nothing is compiled again.
+        before: `${cloneCommands('clone')}; cd clone; cp -r ${ROOT}dist .`,
+        forever: { 'npm start': "grep '# web-1' $out" },
+        after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
+        prints: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
       },
-      steps: {
-        'npm ci\nnpm start': {
-          // With a current `dist`, nothing is compiled again.
-          before: `${cloneCommands('clone')}; cd clone; cp -r ${ROOT}dist .`,
-          forever: { 'npm start': "grep '# web-1' $out" },
-          after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
-          prints: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
-        },
-        'npm pack': {
-          after: `cd ..; echo commands: $(ls ${prefix}/bin); ls ${prefix}/share/man/man1; ${prefix}/bin/roster version`,
-          prints: /^commands: roster rosterctl$[\s\S]*^roster-serve\.1$[\s\S]*^roster \d/m,
-        },
-        '# a store': {
-          before: `mkdir -p services.d /etc/confd/conf.d /etc/confd/templates
-printf '[[service]]\\nname = "db"\\nport = 5432\\n' > services.d/db.toml
-cat > server.js <<'END'
+      'npm pack': {
+        after: `cd ..; echo commands: $(ls ${prefix}/bin); ls ${prefix}/share/man/man1; ${prefix}/bin/roster version`,
+        prints: /^commands: roster rosterctl$[\s\S]*^roster-serve\.1$[\s\S]*^roster \d/m,
+      },
+      'roster serve': {
+        before: `cat > server.js <<'END'
 require('http').createServer().listen(process.env.PORT);
 // Ends with its parent, which the end of the page kills.
 const parent = process.ppid;
 setInterval(() => process.ppid === parent || process.exit(), 500);
-END
-echo '{{range gets "/services/*/*"}}{{.Key}} {{end}}' > /etc/confd/templates/all.tmpl
-printf '[template]\\nsrc = "all.tmpl"\\ndest = "all.txt"\\nkeys = ["/services"]\\n' > /etc/confd/conf.d/all.toml`,
-          forever: {
-            'npx roster serve': 'rosterctl endpoint health',
-            'npx roster registrator --docker': `${services}db/ | grep 5432 && ${services}shop/ | grep 10.0.0.7`,
-            'npx roster registrator exec': `${services}web/ | grep 10.0.0.7`,
-            'npx roster confd': 'grep /services/ all.txt',
-          },
-          after: 'cat all.txt; finish',
-          prints:
-            /^OK\n\/services\/web\/a\n10\.0\.0\.1:8080\n\/services\/db\/\S+ \/services\/shop\/\S+ \/services\/web\//,
+END`,
+        forever: {
+          'roster serve': 'rosterctl endpoint health',
+          'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7',
         },
       },
-    });
-  } finally {
-    await engine.stop();
-  }
+      'mkdir conf.d': {
+        after: 'finish',
+        prints: commandsOf(readPage('README.md')).at(-1)!.printed!.replace('8080', String(port)),
+      },
+    },
+  });
 });
