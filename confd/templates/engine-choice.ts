@@ -1,5 +1,5 @@
 /**
- * Chooses the language of a template if neither the resource nor the file name does (docs/templates.md, "Which language").
+ * Chooses the language of a template if neither the resource nor the file name does (docs/templates.md).
  * A template that only one language can read is in that language. Plain calls such as `{{getv "/key"}}` mean the same
  * in both, and are read as Handlebars, which was supported first.
  */

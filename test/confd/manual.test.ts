@@ -45,7 +45,7 @@ describe('the nginx examples in docs/confd.md', () => {
 
   it('pass the check of nginx, and an invalid value does not', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
-    const block = (language: string) => blockAfter('# The renderer', language);
+    const block = (language: string) => blockAfter('## Load balancing with nginx', language);
     const target = join(folder, 'nginx.conf');
     const resource = block('toml')
       .replace('/etc/nginx/nginx.conf', target)
@@ -76,7 +76,7 @@ describe('the nginx examples in docs/confd.md', () => {
         .replaceAll('"nginx -t -q -c /etc/nginx/nginx.conf"', `"${run} -t -q"`)
         .replaceAll('"nginx -s reload"', `"${run} -s reload"`)
         .replaceAll('/etc/nginx', files);
-    await writeFile(join(folder, 'conf.d/nginx.toml'), local(blockAfter('### Several files, one service', 'toml')));
+    await writeFile(join(folder, 'conf.d/nginx.toml'), local(blockAfter('### Multiple files for one service', 'toml')));
     await writeFile(join(folder, 'conf.d/vhosts.toml'), local(blockAfter('### One file per key', 'toml')));
     await writeFile(
       join(folder, 'templates/vhost.tmpl'),

@@ -16,7 +16,7 @@ const FLIPS = 60;
 /** The HAProxy example of docs/confd.md. */
 function example(language: string): string {
   const page = readFileSync(new URL('../../docs/confd.md', import.meta.url), 'utf8');
-  const rest = page.slice(page.indexOf('### HAProxy without reloads\n'));
+  const rest = page.slice(page.indexOf('## Load balancing with HAProxy\n'));
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
 }
 
