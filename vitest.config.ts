@@ -10,6 +10,8 @@ import { byTier, setting, tierOr } from './test/support/tier.ts';
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 const slow = slowTests();
+// This file compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
+const alone = ['test/docs/install.test.ts'];
 const cores = availableParallelism();
 const timeouts = (ms: number) => {
   const limit = byTier({ ci: ms, soak: 30 * ms });
@@ -38,12 +40,17 @@ export default defineConfig({
         test: {
           name: 'slow',
           include: slow,
+          exclude: alone,
           pool: slowPool,
           // These tests wait for processes and timers more than half of the time.
           maxWorkers: Math.min(2 * cores + 1, 8),
           sequence: { groupOrder: 1 },
           ...timeouts(120_000),
         },
+      },
+      {
+        extends: true,
+        test: { name: 'slow-alone', include: alone, pool: slowPool, sequence: { groupOrder: 2 }, ...timeouts(120_000) },
       },
     ],
     sequence: { sequencer: LongFirstSequencer },

@@ -12,6 +12,8 @@ import { commandsOf, followPage, ownPorts, readPage, waitFor } from './pages.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
+/** The page times out before the test does, so that the error shows how far it got. */
+const REPORT_MS = 30_000;
 
 let prefix = '';
 beforeEach(() => {
@@ -27,7 +29,7 @@ const npm = () => ({
 });
 
 // The page clones and compiles the package twice.
-it('every command of the install page works', { timeout: 3 * TIMEOUT_MS }, async (context) => {
+it('every command of the install page works', { timeout: 3 * TIMEOUT_MS + REPORT_MS }, async (context) => {
   requireDownload(context, 'npm');
   await followPage('docs/install.md', {
     env: {
@@ -48,7 +50,7 @@ it('every command of the install page works', { timeout: 3 * TIMEOUT_MS }, async
   });
 });
 
-it('every command of the README works in a clone', { timeout: TIMEOUT_MS }, async (context) => {
+it('every command of the README works in a clone', { timeout: TIMEOUT_MS + REPORT_MS }, async (context) => {
   requireNamespaces(context, 'net');
   requireDownload(context, 'npm');
   const { endpoint, env } = await ownPorts();

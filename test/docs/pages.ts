@@ -1,5 +1,5 @@
 /** Runs the commands of a page of the documentation in one shell, and compares what they print with the page. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -234,7 +234,11 @@ function shell(
         // No process of the group is left.
       }
     };
-    const timer = setTimeout(endGroup, timeoutMs);
+    const timer = setTimeout(() => {
+      const ps = ['-o', 'pid,stat,etime,time,wchan,args', '--cols', '200', '--sid', `${child.pid}`];
+      complaints += `\ntimed out after ${timeoutMs} ms with these processes:\n${spawnSync('ps', ps).stdout ?? ''}`;
+      endGroup();
+    }, timeoutMs);
     child.once('exit', (code, signal) => {
       clearTimeout(timer);
       endGroup();
