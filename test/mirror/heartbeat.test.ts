@@ -45,14 +45,15 @@ function startReader(count: number, isGrouped: boolean) {
   );
   const leave = (watch: Watch) => heartbeat.delete(watch);
   const watches: Watch[] = [];
-  const client = {
+  const client: MirrorClient = {
+    range: () => expect.unreachable(),
     watch(_key, options) {
       const watch = new Watch({ create() {}, release: leave, remove: leave }, { start_revision: 2 }, options);
       watches.push(watch);
       heartbeat.add(watch);
       return watch;
     },
-  } as MirrorClient;
+  };
   for (let source = 0; source < count; source++) {
     const checkpoint = new Checkpoint(client, prefixRange(`/${source}/`), { revision: 1 });
     tracker.confirm(source);
