@@ -84,7 +84,7 @@ export function checkTlsFlags(values: TlsFlags & ListenUrls): void {
         `an https:// URL in --${listen} requires --${cert} and --${prefix}key-file, or --${prefix}auto-tls`,
       );
     }
-    if (values[auth] && values[ca] === '') throw new UsageError(`--${auth} needs --${ca}`);
+    if (values[auth] && values[ca] === '') throw new UsageError(`--${auth} requires --${ca}`);
     if (values[crl] !== '' && values[ca] === '') throw new UsageError(`--${crl} has no effect without --${ca}`);
   }
   checkNames(values);

@@ -293,7 +293,7 @@ describe('the snapshot writer', () => {
     const staging = { begin: () => staged, adopt: () => {}, discard: () => discarded++, retire: () => {} };
     const machine = createStateMachine({ backend: disk, staging, clock, limits: { stagedCommitBytes: 1 } });
     const writer = machine.receive();
-    expect(writer.write(encodeRows([row(0, 'a')]))?.message).toBe('a snapshot cannot be stored: no space');
+    expect(writer.write(encodeRows([row(0, 'a')]))?.message).toBe('cannot store the snapshot: no space');
     expect(writer.congested).toBe(false);
     writer.discard();
     expect(discarded).toBe(1);

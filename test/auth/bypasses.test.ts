@@ -129,7 +129,7 @@ describe('known vulnerabilities of auth in etcd', () => {
     ]) {
       expect(await on.holds(word), word).toBe(false);
     }
-    expect(on.lines.join(''), 'the failure is logged').toContain('a login failed');
+    expect(on.lines.join(''), 'the failure is logged').toContain('authentication failed');
     expect(await on.holds('$2a$04$'), 'the search finds stored text').toBe(true);
   });
 

@@ -38,7 +38,7 @@ describe('roster config check', () => {
   it.each([
     [['check', '--nmae=x'], 'unknown flag --nmae'],
     [['check', '--listen-client-urls', 'http://127.0.0.1:1'], '--advertise-client-urls is required'],
-    [['check', '--auth-token', 'jwt,sign-method=RS256'], '--auth-token: RS256 needs'],
+    [['check', '--auth-token', 'jwt,sign-method=RS256'], '--auth-token: RS256 requires'],
     [['chekc'], 'unknown command config "chekc"'],
   ])('rejects %j', (args, message) => {
     expect(() => runConfigCommand(args, {})).toThrow(UsageError);

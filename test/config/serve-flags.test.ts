@@ -52,19 +52,19 @@ describe('readServeFlags()', () => {
   it.each([
     [['--nmae', 'x'], 'unknown flag --nmae: did you mean --name?'],
     [['--quite-unlike-anything', 'x'], 'unknown flag --quite-unlike-anything: see --help'],
-    [['--__proto__', 'x'], 'unexpected argument "--__proto__": flags begin with --'],
+    [['--__proto__', 'x'], 'unexpected argument "--__proto__": flags must start with --'],
     [['--constructor', 'x'], 'unknown flag --constructor: see --help'],
-    [['stray'], 'unexpected argument "stray": flags begin with --'],
-    [['--name'], 'flag --name needs a value: human-readable name for this member'],
-    [['--max-txn-ops', '0'], 'invalid value "0" for flag --max-txn-ops: must be a whole number from 1 to 1000000'],
-    [['--max-txn-ops', '1e3'], 'invalid value "1e3" for flag --max-txn-ops: must be a whole number from 1 to 1000000'],
+    [['stray'], 'unexpected argument "stray": flags must start with --'],
+    [['--name'], 'flag --name requires a value: human-readable name for this member'],
+    [['--max-txn-ops', '0'], 'invalid value "0" for flag --max-txn-ops: must be an integer from 1 to 1000000'],
+    [['--max-txn-ops', '1e3'], 'invalid value "1e3" for flag --max-txn-ops: must be an integer from 1 to 1000000'],
     [
       ['--listen-client-urls', 'localhost:2379'],
-      'invalid value "localhost:2379" for flag --listen-client-urls: "localhost:2379" must begin with http://, https://, unix:// or unixs://',
+      'invalid value "localhost:2379" for flag --listen-client-urls: "localhost:2379" must start with http://, https://, unix:// or unixs://',
     ],
     [
       ['--listen-client-urls', 'http://localhost:2379/path'],
-      'invalid value "http://localhost:2379/path" for flag --listen-client-urls: "http://localhost:2379/path" must be host and port only: http://host:port',
+      'invalid value "http://localhost:2379/path" for flag --listen-client-urls: "http://localhost:2379/path" must contain only a host and port, as in http://host:port',
     ],
     [
       ['--listen-client-urls', 'http://127.0.0.1:1'],
@@ -80,13 +80,13 @@ describe('readServeFlags()', () => {
     ],
     [['--cert-file', 'a'], '--cert-file and --key-file must be set together'],
     [['--initial-cluster', 'http://a:1'], '--initial-cluster: "http://a:1" must have the form name=http://host:port'],
-    [['--initial-cluster', 'a=a:1'], '"a:1" must begin with http://, https://, unix:// or unixs://'],
+    [['--initial-cluster', 'a=a:1'], '"a:1" must start with http://, https://, unix:// or unixs://'],
     [['--initial-cluster-state', 'old'], 'must be one of new, existing'],
-    [['--max-learners', '0'], 'must be a whole number from 1 to 1000'],
+    [['--max-learners', '0'], 'must be an integer from 1 to 1000'],
     [['--peer-key-file', 'a'], '--peer-cert-file and --peer-key-file must be set together'],
     [
       ['--listen-peer-urls', 'https://localhost:1'],
-      'an https:// URL in --listen-peer-urls needs --peer-cert-file and --peer-key-file',
+      'an https:// URL in --listen-peer-urls requires --peer-cert-file and --peer-key-file',
     ],
     [['--peer-client-cert-auth'], '--peer-client-cert-auth requires --peer-trusted-ca-file'],
     [['--peer-cert-allowed-cn', 'a'], '--peer-cert-allowed-cn requires --peer-trusted-ca-file'],
@@ -142,7 +142,7 @@ describe('readServeFlags()', () => {
 
   it('names the environment variable with the invalid value', () => {
     expect(() => read([], { ETCD_MAX_TXN_OPS: 'x' })).toThrow(
-      'invalid value "x" for environment variable ETCD_MAX_TXN_OPS: must be a whole number from 1 to 1000000',
+      'invalid value "x" for environment variable ETCD_MAX_TXN_OPS: must be an integer from 1 to 1000000',
     );
   });
 

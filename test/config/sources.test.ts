@@ -74,7 +74,7 @@ describe('--config-file', () => {
       expect(read(['--config-file', path]).flags).toMatchObject({ name: 'a', 'max-txn-ops': 9 });
     }
     writeFileSync(path, 'name: größe\n', 'latin1');
-    expect(() => read(['--config-file', path])).toThrow(`${path}: line 1 is not UTF-8`);
+    expect(() => read(['--config-file', path])).toThrow(`${path}: line 1 is not valid UTF-8`);
   });
 
   it("accepts etcd's sample, sections and lists", () => {
@@ -170,7 +170,7 @@ socket-options: {reuse-port: true}
     ['name: {a: b}\n', 'must be a scalar or a list'],
     ['- a\n', 'must be a YAML mapping'],
     ['name: "a\n', ':2: Missing closing "quote'],
-    ['name: a\nname: b\n', ':2: the name "name" appears twice'],
+    ['name: a\nname: b\n', ':2: duplicate key "name"'],
     ['max-txn-ops: many\n', 'invalid value "many" for key "max-txn-ops" ('],
     ['__proto__: x\n', 'unknown key "__proto__"'],
     ['discovery: http://x\n', 'is not supported: the v2 discovery service has been removed'],

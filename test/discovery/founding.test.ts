@@ -85,7 +85,7 @@ describe('three members that find each other by DNS', () => {
       () => 'it has started',
       (error: Error) => error.message,
     );
-    expect(failed).toContain('there are no SRV records _etcd-server-ssl._tcp.none.example.org');
+    expect(failed).toContain('no SRV records found for _etcd-server-ssl._tcp.none.example.org');
   });
 });
 
@@ -140,7 +140,7 @@ describe.each([
         () => 'it has started',
         (error: Error) => error.message,
       );
-    expect(await failed('green')).toContain('discovery: size key not found: put the number of founders into /_etcd');
+    expect(await failed('green')).toContain('discovery: size key not found: set /_etcd');
     await client.put('/_etcd/registry/red/_config/size', 'three');
     expect(await failed('red')).toContain('discovery: size key is bad');
   });
@@ -159,9 +159,11 @@ describe('a member during discovery', () => {
         const waiting = await cluster.place('one');
         const flags = ['--initial-cluster-state', 'new', '--initial-cluster=', '--discovery-token', 'slow'];
         waiting.launch([...flags, '--discovery-endpoints', service.endpoint]);
-        await expect.poll(() => waiting.log, { timeout: 30_000 }).toContain('the discovery service does not answer');
+        await expect.poll(() => waiting.log, { timeout: 30_000 }).toContain('the discovery service is unavailable');
         await service.start();
-        await expect.poll(() => waiting.log, { timeout: 30_000 }).toContain('waiting for the other founders');
+        await expect
+          .poll(() => waiting.log, { timeout: 30_000 })
+          .toContain('waiting for the other members to register');
         expect(await waiting.terminate()).toBe(0);
         expect(waiting.log).not.toContain('serving clients');
       } finally {

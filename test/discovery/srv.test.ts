@@ -44,14 +44,14 @@ describe('membersBySrv()', () => {
     await expect(members('me', 'http://10.0.0.2:2381')).rejects.toThrow('cannot find local etcd member "me"');
   });
 
-  it('merges http and https records, and rejects a member whose own URL has another scheme', async () => {
+  it('merges http and https records, and rejects a member whose own URL uses a different scheme', async () => {
     server.srv.set('_etcd-server-ssl._tcp.example.org', [{ host: 'a.example.org', port: 2380 }]);
     server.srv.set('_etcd-server._tcp.example.org', [{ host: 'b.example.org', port: 2380 }]);
     expect((await members('a', 'https://a.example.org:2380')).initialCluster).toBe(
       'a=https://a.example.org:2380,0=http://b.example.org:2380',
     );
     await expect(members('a', 'http://a.example.org:2380')).rejects.toThrow(
-      'https://a.example.org:2380 has another scheme than --initial-advertise-peer-urls http://a.example.org:2380',
+      'https://a.example.org:2380 uses a different scheme than --initial-advertise-peer-urls http://a.example.org:2380',
     );
   });
 
@@ -67,7 +67,7 @@ describe('membersBySrv()', () => {
 
   it('names the missing records', async () => {
     await expect(members('a', 'http://a:1')).rejects.toThrow(
-      'there are no SRV records _etcd-server-ssl._tcp.example.org or _etcd-server._tcp.example.org',
+      'no SRV records found for _etcd-server-ssl._tcp.example.org or _etcd-server._tcp.example.org',
     );
     await expect(members('a', 'http://a:1')).rejects.toThrow(RosterError);
     const named = membersBySrv(

@@ -68,7 +68,7 @@ describe('MessageReader', () => {
     const second = collect(memory);
     const bytes = prefixed(Buffer.alloc(16_384));
     first.reader.push(bytes, 0, 100);
-    expect(() => second.reader.push(bytes, 0, 100)).toThrow('too many requests');
+    expect(() => second.reader.push(bytes, 0, 100)).toThrow('too many concurrent incoming requests');
     first.reader.push(bytes, 100, bytes.length);
     expect(first.messages[0]).toHaveLength(16_384);
     expect(memory.bytes).toBe(0);

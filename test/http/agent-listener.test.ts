@@ -69,7 +69,7 @@ describe.each(listeners)('the HTTP listener of the %s', (_name, open) => {
     await new Promise<void>((resolve) => previous.listen(join(directory, 'a.sock'), resolve));
     // The second link survives the close, like the socket of a killed process.
     linkSync(join(directory, 'a.sock'), path);
-    await expect(open(path)).rejects.toThrow(`another process listens on ${path}`);
+    await expect(open(path)).rejects.toThrow(`another process is already listening on ${path}`);
     await new Promise((resolve) => previous.close(resolve));
     const listener = await open(path);
     expect(listener.port).toBe(0);

@@ -298,7 +298,7 @@ describe('/metrics', () => {
 
 describe('the log', () => {
   it('lists ignored and renamed flags once', () => {
-    const lines = server.log.split('\n').filter((line) => line.includes('without effect in Roster'));
+    const lines = server.log.split('\n').filter((line) => line.includes('no effect in Roster'));
     expect(lines.map((line) => (JSON.parse(line) as { flags: string[] }).flags)).toEqual([['--max-wals']]);
     expect(server.log).toContain('--debug (now --log-level debug)');
   });

@@ -122,7 +122,7 @@ describe('a member that does not read', () => {
     for (let i = 0; i < 20; i++) one.transport.send([append(1n, 2n, i, MIB)]);
     await until(() => one.unreachable.length > 0);
     expect(one.log).toContainEqual(
-      expect.objectContaining({ msg: 'a member does not answer: cutting the connection', lane: 'stream' }),
+      expect.objectContaining({ msg: 'peer is not responding to pings; closing the connection', lane: 'stream' }),
     );
     expect(one.transport.counters().get(2n)!.sendFailures).toBeGreaterThan(0);
   });

@@ -75,7 +75,7 @@ describe('a handshake', () => {
     const one = await startMember(1n);
     expect(await dialRaw(one.url, { headers: { 'x-etcd-cluster-id': '7' } }).ended).toEqual({
       code: 412,
-      text: 'cluster id mismatch: this member belongs to cluster c1a5, member 2 to cluster 7',
+      text: 'cluster id mismatch: this member belongs to cluster c1a5, but member 2 belongs to cluster 7',
     });
     one.server.setMembers([1n], [2n]);
     expect(await dialRaw(one.url).ended).toEqual({ code: 410, text: 'member 2 has been removed from the cluster' });
@@ -138,7 +138,9 @@ describe('invalid data from a member', () => {
     sendFrame(good.socket, heartbeat(3n, 1n, 4));
     await until(() => one.received.length > 0);
     expect(one.received.map(({ from }) => from)).toEqual([3n]);
-    expect(one.log.filter(({ msg }) => msg === 'invalid data from a member: closing its connection')).toHaveLength(1);
+    expect(one.log.filter(({ msg }) => msg === 'received invalid data from peer; closing the connection')).toHaveLength(
+      1,
+    );
     const again = dialRaw(one.url);
     await again.ready;
     sendFrame(again.socket, heartbeat(2n, 1n, 5));
@@ -241,7 +243,7 @@ describe('limits', () => {
     await first.ready;
     const [second, bulk] = [dialRaw(one.url), dialRaw(one.url, { lane: 'bulk' })];
     await Promise.all([second.ready, bulk.ready]);
-    expect(await first.ended).toEqual({ code: 4009, text: 'a newer connection has replaced this one' });
+    expect(await first.ended).toEqual({ code: 4009, text: 'replaced by a newer connection' });
     sendFrame(second.socket, heartbeat(2n, 1n, 2));
     sendFrame(bulk.socket, heartbeat(2n, 1n, 3));
     await until(() => one.received.length === 2);

@@ -58,7 +58,7 @@ describe('the HTTP endpoints on a peer URL', () => {
     await expect(fetchHash([other.url], 7, { timeoutMs: 10_000 })).rejects.toThrow('status 404');
     expect((await fetch(`${one.url}/members/hashkv?revision=x`)).status).toBe(404);
     const strange = await answering('{"hash":"1"}');
-    await expect(fetchHash([strange], 7, { timeoutMs: 10_000 })).rejects.toThrow('not a valid response of a member');
+    await expect(fetchHash([strange], 7, { timeoutMs: 10_000 })).rejects.toThrow('not a valid peer response');
   });
 
   it('report an unhealthy member, internal errors, and unknown paths and methods', async () => {
@@ -75,7 +75,7 @@ describe('the HTTP endpoints on a peer URL', () => {
     });
     const statusOf = async (path: string, method = 'GET') => (await fetch(`${one.url}${path}`, { method })).status;
     expect(await statusOf('/members')).toBe(500);
-    expect(one.log).toContainEqual(expect.objectContaining({ msg: 'an HTTP request on a peer URL failed' }));
+    expect(one.log).toContainEqual(expect.objectContaining({ msg: 'peer HTTP request failed' }));
     expect(await statusOf('/members', 'POST')).toBe(405);
     expect(await statusOf('/raft')).toBe(404);
     expect(await statusOf('/v3/kv/range', 'POST')).toBe(404);
@@ -100,10 +100,12 @@ describe('a request to a cluster', () => {
     const error = (await fails([dead, refusing])) as RosterError;
     expect(error).toBeInstanceOf(RosterError);
     expect(error.message).toBe(
-      `no member answers: ${dead}: connect ECONNREFUSED 127.0.0.1:1; ${refusing}: status 503: not now`,
+      `no member responded: ${dead}: connect ECONNREFUSED 127.0.0.1:1; ${refusing}: status 503: not now`,
     );
-    expect(((await fails([silent], 50)) as Error).message).toBe(`no member answers: ${silent}: no answer within 50 ms`);
-    expect(((await fails([])) as Error).message).toBe('no member answers: no peer URLs given');
+    expect(((await fails([silent], 50)) as Error).message).toBe(
+      `no member responded: ${silent}: no response within 50 ms`,
+    );
+    expect(((await fails([])) as Error).message).toBe('no member responded: no peer URLs given');
   });
 
   it('rejects invalid responses', async () => {
@@ -122,11 +124,11 @@ describe('a request to a cluster', () => {
       const url = await answering(body);
       expect({ body, message: ((await fails([url])) as Error).message }).toEqual({
         body,
-        message: `no member answers: ${url}: not a valid response of a member`,
+        message: `no member responded: ${url}: not a valid peer response`,
       });
     }
     const anonymous = await answering('[]', 'HTTP/1.1 200 OK\r\n');
-    expect(((await fails([anonymous])) as Error).message).toMatch(/response without the header x-etcd-cluster-id$/);
+    expect(((await fails([anonymous])) as Error).message).toMatch(/response is missing the x-etcd-cluster-id header$/);
     expect(await fails([await answering('[{"id":3,"peerURLs":[],"more":{}}]')])).toMatchObject({ clusterId: 0x1fn });
   });
 
@@ -137,12 +139,12 @@ describe('a request to a cluster', () => {
       members: [],
     });
     const error = (await fails([await answering(padded(PEER_DEFAULTS.answerBytesMax + 1))])) as Error;
-    expect(error.message).toMatch(/response larger than 1048576 bytes$/);
+    expect(error.message).toMatch(/response exceeds 1048576 bytes$/);
   });
 
   it('ends with its signal, and times out when a response never ends', async () => {
     const { url } = await startTcp((socket) => socket.write('HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n['));
-    expect(((await fails([url], 50)) as Error).message).toBe(`no member answers: ${url}: no answer within 50 ms`);
+    expect(((await fails([url], 50)) as Error).message).toBe(`no member responded: ${url}: no response within 50 ms`);
     const stop = new AbortController();
     const asking = fetchMembers([url, url], { timeoutMs: 10_000, signal: stop.signal }).catch((error: Error) => error);
     stop.abort(new Error('stopped'));

@@ -24,7 +24,7 @@ describe('frames', () => {
       encodeFrame(heartbeat(1n, 2n)),
       Buffer.from([0x0a, 0x7f]),
     ]);
-    expect(() => decodeFrame(frame, 2)).toThrow('frame with more than 2 messages');
+    expect(() => decodeFrame(frame, 2)).toThrow('frame contains more than 2 messages');
     expect(() => decodeFrame(frame, 3)).toThrow(/length exceeds the message size/);
     expect(decodeFrame(frame.subarray(0, -2), 2)).toHaveLength(2);
   });

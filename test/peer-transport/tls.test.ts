@@ -85,7 +85,7 @@ describe('TLS between members', () => {
   it('allows clients with a certificate to request the member list', async () => {
     const two = await startMember(2n, { tls: member, url });
     expect((await fetchMembers([two.url], { tls: guest, timeoutMs: 10_000 })).members).toEqual([]);
-    await expect(fetchMembers([two.url], { tls: open, timeoutMs: 10_000 })).rejects.toThrow(/^no member answers: /);
+    await expect(fetchMembers([two.url], { tls: open, timeoutMs: 10_000 })).rejects.toThrow(/^no member responded: /);
     await expect(fetchMembers([two.url], { timeoutMs: 10_000 })).rejects.toThrow(/certificate/);
   });
 
@@ -100,7 +100,7 @@ describe('TLS between members', () => {
 describe('invalid credentials', () => {
   it('are refused at start and while dialing', async () => {
     const broken = tls({ cert: pem.member.cert, key: 'no key' });
-    await expect(startMember(1n, { tls: broken, url })).rejects.toThrow(/^cannot listen for members on https:/);
+    await expect(startMember(1n, { tls: broken, url })).rejects.toThrow(/^cannot listen for peers on https:/);
     const one = await startMember(1n, { tls: broken });
     one.transport.setMembers([{ id: 2n, peerUrls: ['https://127.0.0.1:1'] }]);
     await until(() => one.transport.counters().get(2n)!.dialsFailed > 2);

@@ -199,7 +199,7 @@ describe('a connection', () => {
     proxy.freeze();
     await until(() => one.unreachable.length > 0);
     expect(one.log).toContainEqual(
-      expect.objectContaining({ msg: 'a member does not answer: cutting the connection', lane: 'stream' }),
+      expect.objectContaining({ msg: 'peer is not responding to pings; closing the connection', lane: 'stream' }),
     );
     proxy.thaw();
     await connected(one, two);
@@ -213,7 +213,9 @@ describe('a connection', () => {
     await until(() => two.server.sockets === 2);
     proxy.freeze();
     await until(() => two.server.sockets === 0);
-    expect(two.log).toContainEqual(expect.objectContaining({ msg: 'a member is silent: cutting its connection' }));
+    expect(two.log).toContainEqual(
+      expect.objectContaining({ msg: 'peer is unresponsive; closing its incoming connection' }),
+    );
   });
 
   it('stays open while both sides are alive, however little they send', async () => {
@@ -296,7 +298,7 @@ describe('the transport', () => {
       socket.write('HTTP/1.1 101 Switching Protocols\r\n');
     });
     one.transport.setMembers([{ id: 2n, peerUrls: [url] }]);
-    await until(() => one.log.some(({ reason }) => reason === 'no answer within 30 ms'));
+    await until(() => one.log.some(({ reason }) => reason === 'no response within 30 ms'));
   });
 
   it('is refused by a member of another cluster, and logs once what to do', async () => {
@@ -305,7 +307,7 @@ describe('the transport', () => {
     await until(() => one.transport.counters().get(2n)!.dialsFailed >= 10);
     const warnings = one.log.filter(({ level }) => level === 40);
     expect(warnings.map(({ reason }) => reason)).toEqual([
-      "rejected with status 412: cluster id mismatch: this member belongs to cluster bad, member 1 to cluster c1a5. If one of the two is new, stop that one, delete its data directory, and start it with the cluster's --initial-cluster (and --initial-cluster-state existing if it was added)",
+      "rejected with status 412: cluster id mismatch: this member belongs to cluster bad, but member 1 belongs to cluster c1a5. If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)",
     ]);
     expect(one.removed).toEqual([]);
   });
@@ -451,7 +453,7 @@ describe('closing', () => {
       health: () => Promise.resolve(''),
     }).close();
     await expect(startMember(1n, { url: 'http://192.0.2.1:1' })).rejects.toThrow(
-      /^cannot listen for members on http:\/\/192\.0\.2\.1:1: /,
+      /^cannot listen for peers on http:\/\/192\.0\.2\.1:1: /,
     );
   });
 });

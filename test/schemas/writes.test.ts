@@ -102,8 +102,8 @@ it('applies the nearest schema, and the outer one again when that is deleted', a
 
 describe('a new schema', () => {
   it.each([
-    ['/a/', '{"properties": {"a": {"typ": "integer"}}}', 'is not a keyword: did you mean type?'],
-    ['/a/', `{"title": "${'a'.repeat(65_536)}"}`, 'a schema has at most 64 KiB'],
+    ['/a/', '{"properties": {"a": {"typ": "integer"}}}', 'is not a known keyword: did you mean type?'],
+    ['/a/', `{"title": "${'a'.repeat(65_536)}"}`, 'schemas are limited to 64 KiB'],
     ['/a', PORTS, 'a schema prefix must end with a slash'],
     ['/', PORTS, "cannot apply to Roster's internal keys under /_roster/"],
     ['/roster/apply/', PORTS, "cannot apply to Roster's internal keys under /roster/"],
@@ -119,7 +119,7 @@ describe('a new schema', () => {
     }
     expect(await put(`${SCHEMAS}/more/`, PORTS)).toHaveProperty(
       'text',
-      expect.stringContaining('at most 1000 schemas'),
+      expect.stringContaining('limited to 1000 schemas'),
     );
     expect(await put(`${SCHEMAS}/many/1/`, '{}')).toHaveProperty('message');
     await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/many/`, range_end: `${SCHEMAS}/many0` });
@@ -141,7 +141,7 @@ describe('a new schema', () => {
 describe('a pattern that never ends', () => {
   it('refuses its write, and other writes do not wait for it', async () => {
     await put(`${SCHEMAS}/names/`, ENDLESS);
-    const rule = expect.stringMatching(/^etcdserver: \/names\/a: the check takes too long; .*\(schema of \/names\/\)$/);
+    const rule = expect.stringMatching(/^etcdserver: \/names\/a: validation timed out; .*\(schema of \/names\/\)$/);
     expect(await put('/names/a', NEVER_ENDS)).toEqual({ code: 3, text: rule });
     let refused = 0;
     const endless = Array.from({ length: SLOW_CHECKS_MAX }, () => put('/names/a', NEVER_ENDS).then(() => refused++));

@@ -138,7 +138,7 @@ describe('the audit log', () => {
       { user: 'web', rpc: 'etcdserverpb.KV/Range', keys: ['/other'], error },
       { user: 'web', rpc: 'etcdserverpb.Auth/UserList', error },
       { user: 'web', rpc: 'etcdserverpb.Watch/Watch', keys: ['/other'], error },
-      { user: 'web', error: 'authentication failed' },
+      { user: 'web', error: 'the login failed' },
     ]);
   });
 

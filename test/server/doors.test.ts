@@ -206,10 +206,10 @@ describe("the agent's server for gRPC clients", () => {
     const tooLong = 'x'.repeat(REQUEST_BYTES_MAX);
     expect(await refusalOf([tooLong])).toMatch(/^8 .*larger than max/);
     usage.clients = STREAMS_MAX;
-    expect(await refusalOf(['web'])).toBe('8 this agent has 10000 clients already');
+    expect(await refusalOf(['web'])).toBe('8 this agent has reached the limit of 10000 xDS clients');
     usage.clients = 0;
     for (let i = 0; i < ALL_NAMES_MAX; i++) usage.addName();
-    expect(await refusalOf(['web'])).toBe('8 the clients of this agent use too many services');
+    expect(await refusalOf(['web'])).toBe('8 this agent has reached its limit on xDS service subscriptions');
     for (let i = 0; i < ALL_NAMES_MAX; i++) usage.removeName();
     expect(usage.clients).toBe(0);
     expect(usage.addName()).toBe(true);

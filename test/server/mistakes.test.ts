@@ -78,7 +78,7 @@ describe('mistakes with data directories', () => {
     await rm(member.dataDir, { recursive: true });
     await cp(`${member.dataDir}.old`, member.dataDir, { recursive: true });
     const sentence = await lastWords(member);
-    expect(sentence).toMatch(/has acknowledged entries up to \d+ .*its data directory is an old copy/);
+    expect(sentence).toMatch(/previously acknowledged entries up to \d+ .*the data directory is an old copy/);
     expect(await lastWords(member)).toBe(sentence);
     await followAdvice(sentence, member, lead);
     expect(await countKeys(member)).toBe(20);
@@ -138,7 +138,7 @@ describe('mistakes with data directories', () => {
     await Promise.all([forgetful.start(), absent.start()]);
     expect(await countKeys(absent)).toBe(5);
     expect(await lastWords(keeper)).toMatch(
-      /holds entry \d+ as committed, but .* does not: .* Keep .* until you have confirmed/,
+      /has committed entry \d+, but .* has not: .* Keep .* until you have confirmed/,
     );
     await Promise.all([forgetful.kill(), absent.kill()]);
     await keeper.start(['--force-new-cluster']);

@@ -47,7 +47,9 @@ it('three members form a cluster over TLS, and refuse one whose certificate has 
     await expect.poll(() => first!.log, { timeout: 20_000 }).toContain('rejected connection on peer endpoint');
     await expect.poll(() => third!.log, { timeout: 20_000 }).toContain('cannot reach peer');
     // The others do not connect to it either, because the names of a server certificate are checked, too.
-    await expect.poll(() => first!.log, { timeout: 20_000 }).toContain('its certificate has none of the allowed names');
+    await expect
+      .poll(() => first!.log, { timeout: 20_000 })
+      .toContain('the certificate does not match any allowed common name or hostname');
     expect((await fetch(`http://${second!.endpoint}/v3/kv/put`, put)).status).toBe(200);
     expect(third!.log).not.toContain('following leader');
   } finally {

@@ -29,7 +29,7 @@ it('fails only the job that throws, overflows the stack or ends its thread', asy
   ).toEqual([
     new Error('no such thing'),
     new Error('Maximum call stack size exceeded'),
-    new Error('the thread has ended unexpectedly'),
+    new Error('the worker thread exited unexpectedly'),
     1,
   ]);
 });

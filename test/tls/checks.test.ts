@@ -164,7 +164,7 @@ describe('the address of a member', () => {
     expect(await check('10.0.0.1', 'IP Address:10.0.0.2, IP Address:10.0.0.1')).toBeUndefined();
     expect(await check('::ffff:10.0.0.1', 'IP Address:10.0.0.1')).toBeUndefined();
     expect(await check('10.0.0.3', 'IP Address:10.0.0.1')).toMatch(
-      /valid for 10\.0\.0\.1, but it connects from 10\.0\.0\.3/,
+      /valid for 10\.0\.0\.1, but the connection is from 10\.0\.0\.3/,
     );
     expect(await check('10.0.0.3', undefined)).toBeUndefined();
   });
@@ -210,7 +210,7 @@ describe('TLS flags', () => {
     [['--client-cert-allowed-hostname', 'a'], '--client-cert-allowed-hostname requires --trusted-ca-file'],
     [['--client-cert-file', 'a'], '--client-cert-file and --client-key-file must be set together'],
     [['--peer-client-key-file', 'a'], '--peer-client-cert-file and --peer-client-key-file must be set together'],
-    [['--self-signed-cert-validity', '0'], 'must be a whole number from 1'],
+    [['--self-signed-cert-validity', '0'], 'must be an integer from 1'],
     [['--listen-peer-urls', 'https://a:1'], '--peer-auto-tls'],
   ])('%j is refused with an explanation', (args, message) => {
     expect(() => readServeFlags(args, {})).toThrow(UsageError);

@@ -53,18 +53,21 @@ describe.skipIf(!hasOpenssl)('TLS for clients', () => {
     };
     try {
       expect(await get(port, { ca: ours.cert, ...ours.issue('alice') })).toBe(200);
-      await refused({}, /^it presented no certificate$/);
-      const wrong = await refused(theirs.issue('mallory'), /not signed by an authority in the trusted CA file/);
+      await refused({}, /^the client presented no certificate$/);
+      const wrong = await refused(theirs.issue('mallory'), /not signed by a CA in the trusted CA file/);
       expect(wrong).toMatchObject({ subject: 'CN=mallory', issuer: 'CN=theirs' });
       const past = { start: '20200101000000Z', end: '20210101000000Z' };
       await refused(
         ours.issue('old', past),
-        /^its certificate \(valid until Jan {2}1 00:00:00 2021 GMT\) or an authority/,
+        /^the client certificate \(valid until Jan {2}1 00:00:00 2021 GMT\) or a CA/,
       );
       await refused(ours.issue('early', { start: '20900101000000Z', end: '20910101000000Z' }), /is not valid before/);
-      await refused(revoked, /^its certificate with serial number [0-9A-F]+ is revoked$/);
-      await refused(ours.issue('x', { names: 'DNS:strange.example' }), /none of the allowed names/);
-      await refused(ours.issue('server only', { usage: 'serverAuth' }), /not valid for clients/);
+      await refused(revoked, /^the certificate with serial number [0-9A-F]+ is revoked$/);
+      await refused(
+        ours.issue('x', { names: 'DNS:strange.example' }),
+        /does not match any allowed common name or hostname/,
+      );
+      await refused(ours.issue('server only', { usage: 'serverAuth' }), /not valid for client authentication/);
       await refused(
         { maxVersion: 'TLSv1.1', minVersion: 'TLSv1', ciphers: 'DEFAULT@SECLEVEL=0' },
         /none of the allowed TLS versions/,
@@ -72,7 +75,7 @@ describe.skipIf(!hasOpenssl)('TLS for clients', () => {
       const plain = connectRaw(port, '127.0.0.1', () => plain.write('GET / HTTP/1.1\r\n\r\n'));
       plain.on('error', () => {});
       await new Promise((resolve) => plain.once('close', resolve));
-      await until(() => lines.some(({ reason }) => String(reason).startsWith('it does not use TLS')));
+      await until(() => lines.some(({ reason }) => String(reason).startsWith('the client is not using TLS')));
       // The client itself refuses the connection, because the certificate is not for this host name.
       const strange = { ca: ours.cert, servername: 'strange.example', ...ours.issue('alice') };
       expect((await handshake(port, strange)).error).toBe('ERR_TLS_CERT_ALTNAME_INVALID');

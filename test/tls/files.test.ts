@@ -59,13 +59,13 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     };
     await bad(
       () => folder.write('cert', next.cert),
-      `${paths.keyFile}: it is not the key of the certificate in ${paths.certFile}`,
+      `${paths.keyFile}: the private key does not match the certificate in ${paths.certFile}`,
     );
     await bad(
       () => folder.write('cert', next.cert.slice(0, 200)),
-      `${paths.certFile}: block 1 (CERTIFICATE) is incomplete`,
+      `${paths.certFile}: PEM block 1 (CERTIFICATE) is incomplete`,
     );
-    await bad(() => folder.write('cert', ''), `${paths.certFile}: it contains no certificate`);
+    await bad(() => folder.write('cert', ''), `${paths.certFile}: no certificate found`);
     folder.write('cert', next.cert);
     await bad(() => folder.write('key', ''), `cannot use the TLS file ${paths.keyFile}`);
     folder.write('key', next.key);
@@ -74,9 +74,9 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     const bundle = ours.cert + theirs.cert;
     await bad(
       () => folder.write('ca', bundle.slice(0, bundle.length - 100)),
-      `${paths.caFile}: block 2 (CERTIFICATE) is`,
+      `${paths.caFile}: PEM block 2 (CERTIFICATE) is`,
     );
-    await bad(() => folder.write('ca', ''), `${paths.caFile}: it contains no certificate`);
+    await bad(() => folder.write('ca', ''), `${paths.caFile}: no certificate found`);
     folder.write('ca', bundle);
     await bad(() => folder.write('crl', 'x'), `cannot use the TLS file ${paths.crlFile}`);
     await bad(() => rmSync(paths.crlFile), `${paths.crlFile}: ENOENT`);
@@ -92,8 +92,8 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     const opened = (change: object) => openTlsFiles({ ...paths, ...change }, {}, log);
     await expect(opened({ certFile: '/none' })).rejects.toThrow(/^cannot use the TLS file \/none: ENOENT/);
     const other = folder.write('other', ours.issue('x').key);
-    await expect(opened({ keyFile: other })).rejects.toThrow(/other: it is not the key of the certificate/);
-    await expect(opened({ crlFile: paths.caFile })).rejects.toThrow(/it contains no X509 CRL/);
+    await expect(opened({ keyFile: other })).rejects.toThrow(/other: the private key does not match the certificate/);
+    await expect(opened({ crlFile: paths.caFile })).rejects.toThrow(/no X509 CRL block found/);
   });
 
   it('an expired certificate and one that is not valid yet cause a warning', async () => {

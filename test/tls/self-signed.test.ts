@@ -106,7 +106,7 @@ describe('auto-tls', () => {
     tls.close();
     expect(tls.client).toBeUndefined();
     expect(lines.map(({ msg }) => msg)).toEqual([
-      'the URL does not use TLS: ignoring --client-cert-auth, --auto-tls for it',
+      'ignoring --client-cert-auth, --auto-tls for a URL that does not use TLS',
     ]);
   });
 });

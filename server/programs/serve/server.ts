@@ -120,7 +120,7 @@ export class Server implements RunningServer {
       bcryptCost: flags['bcrypt-cost'],
       onLoginFailed: (user, remote) => {
         log.warn({ user, remote }, 'authentication failed');
-        options.audit?.add({ user, remote, error: 'authentication failed' });
+        options.audit?.add({ user, remote, error: 'the login failed' });
       },
     });
     this.#upkeep = new Upkeep({ flags, storage, node, log });
