@@ -30,7 +30,7 @@ it('the commands on the page about backups work as written', async () => {
           after: 'rm -r /var/lib/roster',
           prints: /^restored \S+ .* into member: member \w+ of cluster \w+, revision 1\n$/,
         },
-        'rosterctl snapshot restore /backups --until': { prints: /^added 1 archived revision, .*, revision 2\n$/s },
+        'rosterctl snapshot restore /backups --until': { prints: /^replayed 1 archived revision, .*, revision 2\n$/s },
       },
     });
   } finally {

@@ -45,7 +45,7 @@ ${startEtcd('/var/lib/etcd/default')}
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379\n': {
         after: `${BESIDE} get color --print-value-only`,
-        prints: /\nUsers: 1, roles: \d\.\nEQUAL: [\s\S]*\ngreen\n$/,
+        prints: /\nCopied 1 user and \d roles?\.\nEQUAL: [\s\S]*\ngreen\n$/,
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --follow': {
         before: `stop_others; rm -r /var/lib/roster; ${beside} &\n${waitFor(`${BESIDE} endpoint health`)}`,
@@ -60,7 +60,7 @@ ${startEtcd('/var/lib/etcd/default')}
 ${waitFor(`${BESIDE} endpoint health`)}
 rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --overwrite
 ${BESIDE} get color --print-value-only; stop_others`,
-        prints: /\nComplete\.[\s\S]*\nred\n$/,
+        prints: /\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'systemctl disable --now etcd': {
         forever: { 'roster serve': `${HERE} endpoint health` },
@@ -70,7 +70,7 @@ ${BESIDE} get color --print-value-only; stop_others`,
       'etcd --name db1': {
         forever: { 'etcd --name': `${BESIDE} endpoint health` },
         after: `${BESIDE} get color --print-value-only`,
-        prints: /\nComplete\.[\s\S]*\nred\n$/,
+        prints: /\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:4379 user passwd': {
         answers: {

@@ -17,11 +17,11 @@ it('the page on releases shows the actual output of its commands', async () => {
     await followPage('docs/releases.md', {
       endpoint: store.endpoint,
       steps: {
-        'rosterctl config publish /config/web/ port=9090': { after: until('^Release 2: 3 of 3') },
-        'rosterctl config publish /config/web/ pool=50': { after: until('refuses 3') },
+        'rosterctl config publish /config/web/ port=9090': { after: until('^Release 2: running on 3/3') },
+        'rosterctl config publish /config/web/ pool=50': { after: until('rejected release 3') },
         'rosterctl history': {
           prints:
-            /^RELEASE {2}WHEN .* WHY\n {4}\* 4 .* everyone {7}Port 9090 is blocked \(release 1\s+again\)\n {6}3 .* 1 of 3, ended {2}For the sale\n {6}2 .*\n {6}1 .*\n\n\* runs everywhere/,
+            /^RELEASE {2}TIME .* MESSAGE\n {4}\* 4 .* all {12}Port\s+9090\s+is\s+blocked\s+\(rollback\s+to\s+release\s+1\)\n {6}3 .* 1 of 3, ended {2}For the sale\n {6}2 .*\n {6}1 .*\n\n\* Stable release/,
         },
       },
     });

@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startCluster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-const AGREED = { 'Make ': 'y' };
+const AGREED = { 'Apply ': 'y' };
 
 it("the examples of rosterctl's page read, restore, export, import and watch keys", async () => {
   const cluster = await startCluster(3);
@@ -20,7 +20,8 @@ it("the examples of rosterctl's page read, restore, export, import and watch key
           prints: /^OK\n\/app\/port\n8080\n(?:.*\n){3}(?:\| 127.*\n){3}\+.*\n8080\n.*3 members/,
         },
         'rosterctl put /app/port 9090': {
-          prints: /^OK\nREVISION .*\n.*\? {2}~ \/app\/port {2}"9090"\n +the proxy expects it\n(?:.*"8080"\n)+$/,
+          prints:
+            /^OK\nREVISION .*\n.* \(unverified\) {2}~ \/app\/port {2}"9090"\n +the proxy expects it\n(?:.*"8080"\n)+$/,
         },
         'rosterctl restore': {
           before: `rosterctl put /app/port 8080 > /dev/null

@@ -27,7 +27,7 @@ it.skipIf(!hasOpenssl)(
           prints: 'OK\nhello\na-peer accepted\nroot rejected\na rejected\n',
         },
         // The renderer reads the variables of the block before.
-        'ETCDCTL_CERT= ETCDCTL_KEY= ': { after: RENDER, prints: 'the server demands a client certificate\na=1\n' },
+        'ETCDCTL_CERT= ETCDCTL_KEY= ': { after: RENDER, prints: 'the server requires a client certificate\na=1\n' },
       },
     });
   },

@@ -121,7 +121,7 @@ describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
     expect(one.log.match(/no space left on/g)).toHaveLength(1);
     await expect.poll(async () => (await one.store.alarms()).length, { timeout: TIMEOUT_MS }).toBe(1);
     expect(await one.ready()).toEqual({ status: 503, text: expect.stringContaining('[-]disk_space failed') });
-    expect((await rosterctl(['--endpoints', one.endpoint, 'doctor'])).stdout).toMatch(/^WRONG: .*the disk is full/m);
+    expect((await rosterctl(['--endpoints', one.endpoint, 'doctor'])).stdout).toMatch(/^Error: .*the disk is full/m);
 
     fs.rmSync(join(disk!.path, BALLAST));
     await one.putUntil('ok');

@@ -53,22 +53,24 @@ describe.each(stores)('releases for 20 programs on %s', (_name, start) => {
     // Until all of them have told who they are.
     await expect
       .poll(async () => (await publish(P, 'pool=1', '-m', 'x', '--canary', 'zone=none')).stderr)
-      .toContain('of 20');
+      .toContain('(20 subscribed)');
     const tried = await publish(P, 'pool=20', '-m', 'More', '--canary', '10%');
-    expect(tried.stdout).toMatch(/for 2 of 20 programs \(web-\d+, web-\d+\)\. The others stay on release 1/);
+    expect(tried.stdout).toMatch(/on 2 of 20 instances \(web-\d+, web-\d+\)\.\nOther instances stay on release 1/);
     await expect.poll(counts, { timeout: 60_000 }).toEqual({ 10: 18, 20: 2 });
     expect(await publish(`${P}@2`)).toMatchObject({ code: 0 });
     await expect.poll(counts, { timeout: 60_000 }).toEqual({ 20: 20 });
 
-    const refused = await publish(P, 'pool=50', '-m', 'Too many', '--canary', '10%', '--everyone-after', '10m');
+    const refused = await publish(P, 'pool=50', '-m', 'Too many', '--canary', '10%', '--promote-after', '10m');
     expect(refused).toMatchObject({
       code: 1,
       stderr: expect.stringMatching(/web-\d+ rejected release 3: .*at most 40/),
     });
-    expect(refused.stdout).toContain('The trial of release 3 has ended: everyone runs release 2.');
+    expect(refused.stdout).toContain('Aborted the canary for release 3. Release 2 is active for all instances.');
     expect(counts()).toEqual({ 20: 20 });
 
-    expect((await publish(`${P}@1`, '-m', 'Back')).stdout).toContain('Release 4 of /config/web/ (release 1 again)');
+    expect((await publish(`${P}@1`, '-m', 'Back')).stdout).toContain(
+      'Published release 4 of /config/web/ to all instances (rollback to release 1)',
+    );
     await expect.poll(counts, { timeout: 60_000 }).toEqual({ 10: 20 });
   });
 });

@@ -50,7 +50,7 @@ describe.skipIf(missing.length > 0)(
           ['--ip', '127.0.0.1', '--hostname', 'road', '--ttl', String(TTL_SECONDS), '--log-level', 'info'],
         ),
       );
-      await actor.says('registrator started');
+      await actor.says('agent started');
       return actor;
     };
     /** Waits until exactly the live services answer through nginx, and notes the time since `sinceMs`. */
