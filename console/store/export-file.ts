@@ -1,6 +1,6 @@
 /**
- * Files with keys and values: written as `rosterctl export` writes them (docs/rosterctl.md, "Keys as text"), and read in
- * that form, as an answer of `/kv/PREFIX?prefix`, and as a plain object of names and values.
+ * Files with keys and values: written as `rosterctl export` writes them (docs/rosterctl.md, "Export and import"), and
+ * read in that form, as an answer of `/kv/PREFIX?prefix`, and as a plain object of names and values.
  */
 import { type Bytes, CONTROL, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';

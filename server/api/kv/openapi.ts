@@ -315,7 +315,7 @@ function probePath(summary: string, type: string): Json {
 function gatewayPath(rpc: string): Json {
   return {
     post: {
-      summary: `Calls the ${rpc.slice(1)} RPC with a JSON request. See docs/json-gateway.md.`,
+      summary: `Calls the ${rpc.slice(1)} RPC with a JSON request. See docs/http.md.`,
       tags: ['gateway'],
       requestBody: { content: json({ type: 'object' }) },
       responses: { 200: { description: 'The response, or a stream of responses.', content: json({ type: 'object' }) } },
