@@ -71,7 +71,7 @@ function Notice(): JSX.Element | null {
   if (reason === 'remote') {
     return (
       <p class="notice">
-        {t('Read-only: this store has no users yet, so it can be changed only from the machine it runs on.')}
+        {t('Read-only: while authentication is disabled, you can make changes only from the server’s own host.')}
       </p>
     );
   }
@@ -103,8 +103,10 @@ function Unreachable(): JSX.Element {
   }, []);
   return (
     <main id="main" class="alone">
-      <h1>{t('The server does not answer.')}</h1>
-      <p class="soft">{offline.value ? t('This page continues as soon as it does.') : t('Reload this page.')}</p>
+      <h1>{t('The server is unreachable.')}</h1>
+      <p class="soft">
+        {offline.value ? t('This page will reconnect automatically.') : t('Reload the page to try again.')}
+      </p>
     </main>
   );
 }

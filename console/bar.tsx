@@ -25,14 +25,14 @@ export function Bar({ screen }: { screen: ScreenEntry }): JSX.Element {
         <b>{storeName()}</b>
         <span>Roster</span>
       </a>
-      <nav class="nav" aria-label={t('Screens')}>
+      <nav class="nav" aria-label={t('Main navigation')}>
         {mine.filter(({ first }) => first).map(link)}
         <Menu title={t('More')} look="" current={!screen.first}>
           {mine.filter(({ first }) => !first).map(link)}
         </Menu>
       </nav>
       <button type="button" class="find" onClick={find}>
-        {t('Find')}
+        {t('Search')}
         <kbd>/</kbd>
       </button>
       <Live />
@@ -73,7 +73,7 @@ function liveState(): readonly [look: '' | 'warn' | 'bad', text: ComponentChildr
     return ['warn', [<span key="vh" class="vh">{`${t('Reconnecting')}. `}</span>, old]];
   }
   const { accepts, since } = trouble.value;
-  if (!accepts) return ['bad', since === '' ? t('Read only') : t('Read only since {time}', { time: since })];
+  if (!accepts) return ['bad', since === '' ? t('Read-only') : t('Read-only since {time}', { time: since })];
   return ['', t(state.value === 'connecting' ? 'Connecting' : 'Live')];
 }
 
@@ -89,11 +89,13 @@ function rangesText(ranges: readonly KeyRange[]): string {
 /** `ana, may change /config/prod/` */
 function userText(): string {
   const { user, auth, readOnly } = session.value!;
-  const name = user ?? (ownName.value || t('Nobody has to log in'));
-  if (isRoot() && auth && readOnly === null) return t('{name}, may do everything', { name });
-  if (writable.value.length > 0) return t('{name}, may change {keys}', { name, keys: rangesText(writable.value) });
-  if (readable.value.length > 0) return t('{name}, may read {keys}', { name, keys: rangesText(readable.value) });
-  return t('{name}, may read no keys', { name });
+  const name = user ?? (ownName.value || t('Anonymous'));
+  if (isRoot() && auth && readOnly === null) return t('{name} has full access', { name });
+  if (writable.value.length > 0)
+    return t('{name} has write access to {keys}', { name, keys: rangesText(writable.value) });
+  if (readable.value.length > 0)
+    return t('{name} has read access to {keys}', { name, keys: rangesText(readable.value) });
+  return t('{name} has no access to any keys', { name });
 }
 
 function UserMenu(): JSX.Element {
@@ -103,7 +105,7 @@ function UserMenu(): JSX.Element {
     <Menu title={<span class="clip">{name}</span>} look="me">
       <p class="soft">{userText()}</p>
       <button type="button" onClick={openHelp}>
-        {t('Settings and keyboard')}
+        {t('Settings and shortcuts')}
       </button>
       {user === undefined ? null : (
         <button type="button" onClick={() => void logout()}>

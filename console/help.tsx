@@ -12,11 +12,11 @@ import { LANGUAGES, type Language, language, loadLanguage, t } from './text/text
 import { chooseTheme, THEMES, themeName } from './theme.ts';
 
 const KEYS = [
-  ['/', 'Find keys and values'],
-  ['1 … 9', 'Change the screen'],
-  ['↑ ↓ ← →', 'Move in the tree, close and open groups'],
-  ['Ctrl S', 'Show the changes, then save'],
-  ['Esc', 'Leave the editor, or close this'],
+  ['/', 'Search keys and values'],
+  ['1 … 9', 'Switch screens'],
+  ['↑ ↓ ← →', 'Navigate, expand and collapse the key tree'],
+  ['Ctrl S', 'Review changes, then save'],
+  ['Esc', 'Leave the editor or close a dialog'],
 ] as const;
 
 async function nameStore(name: string): Promise<void> {
@@ -40,7 +40,7 @@ export function Help(): JSX.Element {
         help.value = false;
       }}
     >
-      <h2 id="help-title">{t('Settings and keyboard')}</h2>
+      <h2 id="help-title">{t('Settings and shortcuts')}</h2>
       <dl class="facts">
         <dt>
           <label for="language">{t('Language')}</label>
@@ -62,7 +62,7 @@ export function Help(): JSX.Element {
         {user === null ? (
           <>
             <dt>
-              <label for="own-name">{t('Your name')}</label>
+              <label for="own-name">{t('Display name')}</label>
             </dt>
             <dd>
               <input
@@ -76,7 +76,7 @@ export function Help(): JSX.Element {
           </>
         ) : null}
         <dt>
-          <label for="theme">{t('Colours')}</label>
+          <label for="theme">{t('Theme')}</label>
         </dt>
         <dd>
           <select
@@ -99,7 +99,7 @@ export function Help(): JSX.Element {
         {mayWriteKey(NAME_KEY) ? (
           <>
             <dt>
-              <label for="store-name">{t('Name of this store')}</label>
+              <label for="store-name">{t('Cluster name')}</label>
             </dt>
             <dd>
               <input
@@ -110,7 +110,7 @@ export function Help(): JSX.Element {
                 maxLength={STORE_NAME_MAX}
                 onChange={(event) => void nameStore(event.currentTarget.value.trim()).catch(setError)}
               />
-              {error === undefined ? null : <Wrong what={t('The name was not saved.')} error={error} />}
+              {error === undefined ? null : <Wrong what={t('Failed to save the name.')} error={error} />}
             </dd>
           </>
         ) : null}

@@ -42,9 +42,9 @@ export function Login(): JSX.Element {
       <form ref={form} onSubmit={submit}>
         <h1>{t('Log in to {name}', { name: storeName() })}</h1>
         <Ended />
-        {error === undefined ? null : <Wrong what={t('The login failed.')} error={error} />}
+        {error === undefined ? null : <Wrong what={t('Login failed.')} error={error} />}
         <label>
-          {t('Name')}
+          {t('Username')}
           <input
             class="field"
             name="name"
@@ -70,7 +70,7 @@ export function Login(): JSX.Element {
           {t('Log in')}
         </button>
         {isExposed() ? (
-          <p class="warn">{t('This connection is not encrypted: others on the network can read the password.')}</p>
+          <p class="warn">{t('This connection is not encrypted. Your password could be intercepted.')}</p>
         ) : null}
         <p class="soft at">{placeText(members)}</p>
       </form>
@@ -84,16 +84,16 @@ function Ended(): JSX.Element | null {
   const [first, ...more] = keptTexts();
   const ended =
     endedAt.value === undefined
-      ? t('Your login has ended.')
-      : t('Your login ended at {time}.', { time: time(endedAt.value) });
+      ? t('Your session has expired.')
+      : t('Your session expired at {time}.', { time: time(endedAt.value) });
   return (
     <p class="soft">
       {ended}{' '}
       {first === undefined
-        ? t('Log in again to go on where you were.')
+        ? t('Log in again to continue.')
         : more.length === 0
-          ? t('Your text in {name} is kept.', { name: shown(first.slice(first.lastIndexOf('/') + 1)) })
-          : t('Your texts in {n} keys are kept.', { n: more.length + 1 })}
+          ? t('Your draft of {name} has been preserved.', { name: shown(first.slice(first.lastIndexOf('/') + 1)) })
+          : t('Your drafts of {n} keys have been preserved.', { n: more.length + 1 })}
     </p>
   );
 }
@@ -110,13 +110,13 @@ function useAnswering(): Answering | undefined {
 }
 
 function placeText(members: Answering | undefined): string {
-  const through = t('You reach the store through {member}.', { member: session.value!.member });
+  const through = t('Connected to member {member}.', { member: session.value!.member });
   if (members === undefined || members.all === 1) return through;
   const { all, answering } = members;
-  if (answering === all) return `${through} ${t('All {n} members answer.', { n: all })}`;
-  const some = t('{n} of {all} members answer.', { n: answering, all });
+  if (answering === all) return `${through} ${t('All {n} members are reachable.', { n: all })}`;
+  const some = t('Reachable members: {n} of {all}.', { n: answering, all });
   const needed = Math.floor(all / 2) + 1;
   return answering >= needed
     ? `${through} ${some}`
-    : `${through} ${some} ${t('Nobody can log in until {n} do.', { n: needed })}`;
+    : `${through} ${some} ${t('Login is unavailable until {n} members are reachable.', { n: needed })}`;
 }

@@ -15,7 +15,7 @@ export function NameQuestion(): JSX.Element {
         chooseName(text);
       }}
     >
-      <label for="name-question">{t('Your name, for others who see your changes')}</label>
+      <label for="name-question">{t('Display name (shown next to your changes)')}</label>
       <input
         id="name-question"
         class="field"
@@ -25,10 +25,10 @@ export function NameQuestion(): JSX.Element {
         onInput={(event) => setText(event.currentTarget.value)}
       />
       <button type="submit" class="btn main" disabled={text.trim() === ''}>
-        {t('Use this name')}
+        {t('Save name')}
       </button>
       <button type="button" class="btn" onClick={() => chooseName('')}>
-        {t('No name')}
+        {t('Skip')}
       </button>
     </form>
   );

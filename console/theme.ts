@@ -3,7 +3,7 @@ import { setting } from './parts/settings.ts';
 
 const theme = setting('theme');
 
-export const THEMES = { system: 'As the system', light: 'Light', dark: 'Dark' } as const;
+export const THEMES = { system: 'System', light: 'Light', dark: 'Dark' } as const;
 
 export const themeName = (): string => theme.read() ?? 'system';
 

@@ -19,12 +19,12 @@ export function Differs({ change }: { change: Change }): JSX.Element | null {
     case 'lines':
       return <>{count(found.lines, '{n} line', '{n} lines')}</>;
     case 'new':
-      return <>{t('New')}</>;
+      return <>{t('Created')}</>;
     case 'deleted':
       return <>{t('Deleted')}</>;
     case 'same':
-      return <>{t('same value')}</>;
+      return <>{t('Value unchanged')}</>;
     case 'bytes':
-      return <>{t('Other bytes')}</>;
+      return <>{t('Binary value changed')}</>;
   }
 }

@@ -40,9 +40,9 @@ const OTHERS_MAX = 3;
 export function Lede({ problem, others = [], isOpen, children }: LedeProps): JSX.Element {
   const { sentence, why, link, undo, kind, subject } = problem;
   const [asked, ask] = useState(false);
-  const opens = kind === 'store' ? t('Open the members') : t('Open {name}', { name: subject });
+  const opens = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
   return (
-    <section class="lede" aria-label={t('State')}>
+    <section class="lede" aria-label={t('Status')}>
       <h1>
         <Said phrase={sentence} />
       </h1>
@@ -62,7 +62,7 @@ export function Lede({ problem, others = [], isOpen, children }: LedeProps): JSX
       <div class="acts">
         {undo === undefined || !mayChange() ? null : (
           <button type="button" class="btn main" onClick={() => ask(true)}>
-            {t('Undo the change by {name}…', { name: personOf(undo.author) })}
+            {t('Undo {name}’s change…', { name: personOf(undo.author) })}
           </button>
         )}
         {isOpen === true ? null : (

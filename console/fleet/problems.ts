@@ -103,23 +103,23 @@ function storeProblems({ cluster: found }: Facts): Problem[] {
   if (!accepts) {
     const since = stuckSince ?? undefined;
     const { title, sentence } = told(
-      t('*The store accepts no changes*'),
-      t('*The store accepts no changes* since {time}'),
+      t('*Cluster has lost quorum*'),
+      t('*Cluster has had no quorum* since {time}'),
       {},
       since,
     );
     const tail = phrase(
-      answering === 1 ? t(': only 1 of {all} members answers') : t(': only {n} of {all} members answer'),
+      answering === 1 ? t(': only 1 of {all} members is reachable') : t(': only {n} of {all} members are reachable'),
       { n: answering, all: voters },
     );
     const silent = found.members.filter(({ role, reachable }) => role !== 'learner' && !reachable);
-    const why = `${startText(silent, needed - answering)} ${t('Services and proxies go on with what they have, but nobody can register or save.')}`;
+    const why = `${startText(silent, needed - answering)} ${t('Services and proxies keep their current configuration, but registrations and writes fail.')}`;
     return [{ ...common, level: 'bad', subject: '', since, title, sentence: ended([...sentence, ...tail]), why }];
   }
   const alarms = found.alarms.map((alarm): Problem => {
     const isFull = alarm.includes('NOSPACE');
-    const title = isFull ? t('The store is full') : t('The members of the store differ');
-    const why = isFull ? t('It accepts only deletions until there is space again.') : alarm;
+    const title = isFull ? t('Storage quota exceeded') : t('Data is inconsistent across members');
+    const why = isFull ? t('Only reads and deletes are accepted until you free up space.') : alarm;
     const sentence = ended([{ text: title, marked: true }]);
     return { ...common, level: 'bad', subject: '', since: undefined, title, sentence, why };
   });
@@ -129,12 +129,12 @@ function storeProblems({ cluster: found }: Facts): Problem[] {
       const name = member.name || member.id;
       const since = member.silentSince ?? undefined;
       const { title, sentence } = told(
-        t('*{name} does not answer*'),
-        t('*{name} does not answer* since {time}'),
+        t('*{name} is unreachable*'),
+        t('*{name} has been unreachable* since {time}'),
         { name },
         since,
       );
-      const why = t('The store goes on: {n} of {all} members answer, and {needed} are needed.', {
+      const why = t('The cluster still has quorum: {n} of {all} members are reachable ({needed} required).', {
         n: answering,
         all: voters,
         needed,
@@ -146,10 +146,10 @@ function storeProblems({ cluster: found }: Facts): Problem[] {
 
 /** `n`: how many of the silent members must answer. */
 function startText(silent: readonly Member[], n: number): string {
-  if (n <= 0) return t('The members that answer have not agreed on a leader.');
+  if (n <= 0) return t('The reachable members have not elected a leader.');
   const names = silent.map(({ name, id }) => name || id);
-  if (n === names.length) return t('Start {names}.', { names: names.join(', ') });
-  return t('Start {n} of these: {names}.', { n, names: names.join(', ') });
+  if (n === names.length) return t('Start {names} to restore quorum.', { names: names.join(', ') });
+  return t('Start {n} of these members to restore quorum: {names}.', { n, names: names.join(', ') });
 }
 
 function serviceProblem(service: Service, facts: Facts): Problem | undefined {
@@ -164,7 +164,7 @@ function serviceProblem(service: Service, facts: Facts): Problem | undefined {
   if (instances.length === 0) {
     const { title, sentence } = told(
       t('*{name} has no instances*'),
-      t('*{name} has no instances* since {time}'),
+      t('*{name} has had no instances* since {time}'),
       { name },
       goneAt,
     );
@@ -174,7 +174,7 @@ function serviceProblem(service: Service, facts: Facts): Problem | undefined {
   if (failing.length === 0) {
     const [error] = instances.flatMap(({ errors }) => errors);
     if (error === undefined && !instances.some(isFlapping)) return undefined;
-    const sentence = phrase(error ? t('*{name} has an invalid record*') : t('*{name} comes and goes*'), { name });
+    const sentence = phrase(error ? t('*{name} has an invalid record*') : t('*{name} is flapping*'), { name });
     const why = error ? describeError(error) : '';
     return { ...common, level: 'warn', since: undefined, title: plain(sentence), sentence: ended(sentence), why };
   }
@@ -199,10 +199,16 @@ function serviceProblem(service: Service, facts: Facts): Problem | undefined {
 }
 
 function serviceTexts(isDown: boolean, failing: number): [plain: string, withTime: string] {
-  if (isDown) return [t('*{name} is down*'), t('*{name} is down* since {time}')];
+  if (isDown) return [t('*{name} is down*'), t('*{name} has been down* since {time}')];
   return failing === 1
-    ? [t('*1 of {all} instances of {name} fails*'), t('*1 of {all} instances of {name} fails* since {time}')]
-    : [t('*{n} of {all} instances of {name} fail*'), t('*{n} of {all} instances of {name} fail* since {time}')];
+    ? [
+        t('*1 of {all} {name} instances is unhealthy*'),
+        t('*1 of {all} {name} instances has been unhealthy* since {time}'),
+      ]
+    : [
+        t('*{n} of {all} {name} instances are unhealthy*'),
+        t('*{n} of {all} {name} instances have been unhealthy* since {time}'),
+      ];
 }
 
 /** What most of the failing instances say. */
@@ -249,21 +255,31 @@ function fileProblem(file: RenderedFile): Problem | undefined {
   const values = { file: nameOf(file), host };
   if (state !== 'failed') {
     const text = {
-      differs: t('*{file} on {host} is not what was written*'),
+      differs: t('*{file} on {host} differs from the rendered output*'),
       missing: t('*{file} on {host} is missing*'),
-      unreadable: t('*The state of {file} on {host} cannot be read*'),
+      unreadable: t('*The status of {file} on {host} is unreadable*'),
     };
     const sentence = phrase(text[state], values);
     return { ...common, level: 'warn', since: undefined, title: plain(sentence), sentence: ended(sentence), why: '' };
   }
   const isWritten = refused?.step === 'reload';
   const { title, sentence } = isWritten
-    ? told(t('*{host} does not load {file}*'), t('*{host} does not load {file}* since {time}'), values, since)
-    : told(t('*{file} on {host} is not written*'), t('*{file} on {host} is not written* since {time}'), values, since);
+    ? told(
+        t('*{host} failed to reload {file}*'),
+        t('*{host} has been failing to reload {file}* since {time}'),
+        values,
+        since,
+      )
+    : told(
+        t('*{file} on {host} failed to update*'),
+        t('*{file} on {host} has been failing to update* since {time}'),
+        values,
+        since,
+      );
   const tail =
     writtenAt === undefined || isWritten
       ? []
-      : phrase(t(', and the one of {before} stays in use'), { before: moment(writtenAt) });
+      : phrase(t('. The version from {before} is still active'), { before: moment(writtenAt) });
   return { ...common, level: 'bad', since, title, sentence: ended([...sentence, ...tail]), why: refusalOf(file) };
 }
 
@@ -276,6 +292,6 @@ export const counts = computed(() => {
 
 /** The sentence while there is no problem. */
 export const wellText = (): string =>
-  services.value.length === 0 && files.value.length === 0 ? t('The store works.') : `${t('Everything works.')}`;
+  services.value.length === 0 && files.value.length === 0 ? t('Cluster healthy') : t('All services healthy');
 
 export const moreText = (n: number): string => count(n, '{n} more problem', '{n} more problems');

@@ -11,18 +11,18 @@ export const refusedPort = (output: string): string | undefined => /\bECONNREFUS
 /** As a sentence of its own. */
 export function findingOf({ check, output }: FailedCheck): string {
   const port = refusedPort(output);
-  return port === undefined ? `${check}: ${output}` : t('The check finds nothing on port {port}.', { port });
+  return port === undefined ? `${check}: ${output}` : t('Connection refused on port {port}.', { port });
 }
 
 /** Why the new content of a file was refused, in one sentence. */
 export function refusalOf({ refused, program }: Pick<RenderedFile, 'refused' | 'program'>): string {
   if (refused === undefined) return '';
   const reason = gistOf(refused.message);
-  if (refused.step === 'reload') return t('The reload failed: {reason}.', { reason });
-  if (refused.step !== 'check') return t('It could not be made: {reason}.', { reason });
+  if (refused.step === 'reload') return t('Reload failed: {reason}.', { reason });
+  if (refused.step !== 'check') return t('Rendering failed: {reason}.', { reason });
   return program === undefined
-    ? t('The check refuses it: {reason}.', { reason })
-    : t('{program} refuses it: {reason}.', { program, reason });
+    ? t('Validation failed: {reason}.', { reason })
+    : t('{program} rejected the file: {reason}.', { program, reason });
 }
 
 /** Marks of the lines that name the mistake, in the output of nginx, HAProxy and others. */

@@ -24,20 +24,20 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
   const [values, setValues] = useState<Values>();
   const [error, setError] = useState<unknown>();
   useEffect(() => void valuesOf(change).then(setValues, setError), [change]);
-  if (error !== undefined) return <Wrong what={t('The change was not undone.')} error={error} />;
+  if (error !== undefined) return <Wrong what={t('Failed to undo the change.')} error={error} />;
   if (values === undefined) return null;
   const [before, after] = values;
   const { key } = change;
   const at = expected(change);
-  const why = change.time === undefined ? t('Undo') : t('Undo of {time}', { time: when(change.time) });
+  const why = change.time === undefined ? t('Undo') : t('Undo the change from {time}', { time: when(change.time) });
   const run = async () => {
     const { ok } = await (before === undefined ? deleteKey(key, at, why) : saveKey(key, before, at, why));
-    if (!ok) throw new StoreError(412, { error: t('Somebody has changed the key since.') });
+    if (!ok) throw new StoreError(412, { error: t('The key has been modified since this change.') });
   };
   return (
     <Confirm
       harmless={before !== undefined}
-      title={t('Undo the change by {name}?', { name: personOf(change.author) })}
+      title={t('Undo {name}’s change?', { name: personOf(change.author) })}
       button={t('Undo')}
       commands={() => (before === undefined ? deleteCommands(key, at) : saveCommands(key, before, at))}
       onConfirm={() => void run().then(onClose, setError)}
@@ -52,7 +52,7 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
 function Back({ from, to }: { from: Bytes | undefined; to: Bytes | undefined }): JSX.Element {
   const [old, now] = [toText(from ?? ''), toText(to ?? '')];
   const change = useDifference(old ?? '', now ?? '');
-  if (to === undefined) return <p class="soft">{t('This deletes the key, which the change has created.')}</p>;
-  if (old === undefined || now === undefined) return <p class="soft">{t('The earlier value comes back.')}</p>;
+  if (to === undefined) return <p class="soft">{t('This change created the key, so undoing it deletes the key.')}</p>;
+  if (old === undefined || now === undefined) return <p class="soft">{t('The previous value will be restored.')}</p>;
   return <DiffView change={change} label={t('Changes')} />;
 }

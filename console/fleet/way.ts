@@ -19,17 +19,17 @@ export function wayOf({ key, time }: Change): Way | undefined {
   if (name === undefined || time === undefined) return undefined;
   const readers = files.value.filter((file) => readsBelow(file, name));
   const failed = readers.filter(({ state, since }) => state === 'failed' && since !== undefined && since >= time);
-  if (failed.length > 0) return { state: 'bad', text: t('{files}: not written on {hosts}', placesOf(failed)) };
+  if (failed.length > 0) return { state: 'bad', text: t('Failed to update {files} on {hosts}', placesOf(failed)) };
   const waiting = readers.filter(({ state }) => state === 'waiting');
-  if (waiting.length > 0) return { state: 'go', text: t('On its way to {hosts}', placesOf(waiting)) };
+  if (waiting.length > 0) return { state: 'go', text: t('Update pending on {hosts}', placesOf(waiting)) };
   const written = readers.filter(({ writtenAt }) => writtenAt !== undefined && writtenAt >= time);
   if (written.length === 0) return undefined;
   const loaded = written.every(({ reloadedAt, writtenAt }) => (reloadedAt ?? 0) >= writtenAt!);
   return {
     state: 'done',
     text: loaded
-      ? t('{files}: reloaded on {hosts}', placesOf(written))
-      : t('{files}: written on {hosts}', placesOf(written)),
+      ? t('Reloaded {files} on {hosts}', placesOf(written))
+      : t('Updated {files} on {hosts}', placesOf(written)),
   };
 }
 

@@ -43,7 +43,7 @@ export function CopyItems({ commands, languages = ALL, verb = '', onDone }: Copy
       onDone(t('Copied'));
     } catch {
       // What is typed is not a request yet, or the browser does not allow it.
-      onDone(t('Not copied'));
+      onDone(t('Copy failed'));
     }
     setTimeout(() => onDone(undefined), 2000);
   };

@@ -12,8 +12,8 @@ export function useDifference(before: string, after: string): Difference | undef
 }
 
 export function DiffView({ change, label }: { change: Difference | undefined; label: string }): JSX.Element {
-  if (change === undefined) return <p class="empty">{t('The texts are too different to be compared line by line.')}</p>;
-  if (change.lines.length === 0) return <p class="empty">{t('No line differs.')}</p>;
+  if (change === undefined) return <p class="empty">{t('The values are too different to compare line by line.')}</p>;
+  if (change.lines.length === 0) return <p class="empty">{t('No differences.')}</p>;
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: a region that scrolls must be reachable by keyboard
     <section class="code" tabIndex={0} aria-label={label}>
@@ -28,7 +28,7 @@ export function DiffView({ change, label }: { change: Difference | undefined; la
 
 export function DiffLine({ line }: { line: Line }): JSX.Element {
   const { kind, n, parts } = line;
-  if (kind === 'gap') return <span class="l gap">{count(n, '{n} equal line', '{n} equal lines')}</span>;
+  if (kind === 'gap') return <span class="l gap">{count(n, '{n} unchanged line', '{n} unchanged lines')}</span>;
   const Mark = kind === 'add' ? 'ins' : 'del';
   return (
     <span class={`l ${kind}`} data-n={n}>
@@ -39,6 +39,6 @@ export function DiffLine({ line }: { line: Line }): JSX.Element {
 }
 
 export function changeText({ added, removed }: Difference): string {
-  if (added === removed) return count(added, '{n} line changes', '{n} lines change');
+  if (added === removed) return count(added, '{n} line changed', '{n} lines changed');
   return t('{added} added, {removed} removed', { added, removed });
 }

@@ -39,7 +39,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
     <dialog ref={dialog} aria-label={title} onClose={onClose}>
       <form class="form" onSubmit={submit}>
         <h2>{title}</h2>
-        {error === undefined ? null : <Wrong what={t('The store refused.')} error={error} />}
+        {error === undefined ? null : <Wrong what={t('The request failed.')} error={error} />}
         {children}
         <div class="acts">
           <button type="submit" class={harmful ? 'btn danger' : 'btn main'} disabled={busy || waits}>

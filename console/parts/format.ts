@@ -61,7 +61,7 @@ export function commonFormat(format: Format, ...values: readonly Bytes[]): Forma
 export function toEditor(value: Bytes, format: Format): string {
   if (format !== 'hex') {
     const text = toText(value);
-    if (text === undefined) throw new Error('bytes that are not UTF-8 cannot be edited as text');
+    if (text === undefined) throw new Error('a value that is not valid UTF-8 cannot be edited as text');
     return text;
   }
   const lines = [];

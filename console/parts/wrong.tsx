@@ -10,7 +10,7 @@ export function Wrong({ what, error }: { what: string; error: unknown }): JSX.El
   return (
     <div class="wrong" role="alert">
       <b>{what}</b>
-      <code>{unreachable ? t('The server does not answer.') : (error as Error).message}</code>
+      <code>{unreachable ? t('The server is unreachable.') : (error as Error).message}</code>
       {hint === undefined ? null : <p>{hint}</p>}
     </div>
   );

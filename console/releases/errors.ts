@@ -19,7 +19,7 @@ function describeError({ prefix, problem }: ReleaseError): string {
     case 'overlap':
       return t('{prefix} already has releases, and configurations cannot be nested.', { prefix: shown(problem.other) });
     case 'too-large-to-read':
-      return t('{prefix} has more than {max} of values.', { ...name, max: size(problem.max) });
+      return t('The values under {prefix} exceed {max}.', { ...name, max: size(problem.max) });
     case 'too-large':
       return t('The values total {size}; a release is limited to {max}.', {
         size: size(problem.bytes),
@@ -30,10 +30,10 @@ function describeError({ prefix, problem }: ReleaseError): string {
     case 'canary-in-progress':
       return t('Canary in progress for release {n}. Promote or abort it first.', { n: problem.canary });
     case 'no-stable-release':
-      return t('A canary needs a stable release. Publish one first.');
+      return t('A canary requires a stable release. Publish one first.');
     case 'no-subscribers':
-      return t('No instance is subscribed to {prefix}.', name);
+      return t('No instances are subscribed to {prefix}.', name);
     case 'no-match':
-      return t('No instance matches {label}.', { label: problem.label });
+      return t('No instances match {label}.', { label: problem.label });
   }
 }

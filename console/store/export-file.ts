@@ -39,11 +39,11 @@ export function readFile(text: string): Entry[] {
   try {
     file = JSON.parse(text);
   } catch (error) {
-    throw new Error(`the file is not JSON: ${(error as Error).message}`);
+    throw new Error(`the file is not valid JSON: ${(error as Error).message}`);
   }
   if (Array.isArray(file)) return file.map(pairOf);
   if (typeof file !== 'object' || file === null) {
-    throw new Error('expected a file of rosterctl export, or {"KEY":"VALUE"}');
+    throw new Error('expected a rosterctl export file or {"KEY":"VALUE"}');
   }
   const { rosterExport, keys, kvs } = file as { rosterExport?: unknown; keys?: unknown; kvs?: unknown };
   if (Array.isArray(kvs)) return kvs.map(pairOf);
@@ -53,7 +53,7 @@ export function readFile(text: string): Entry[] {
       value: fromText(typeof value === 'string' ? value : JSON.stringify(value)),
     }));
   }
-  if (rosterExport !== 1) throw new Error('a newer rosterctl has written this file');
+  if (rosterExport !== 1) throw new Error('the file was exported by a newer version of rosterctl');
   return Object.entries((keys ?? {}) as object).map(([name, value]) => ({
     key: name.startsWith(BASE64_KEY) ? bytesOf(name.slice(BASE64_KEY.length), name) : fromText(name),
     value: bytesOfValue(name, value),
@@ -63,24 +63,24 @@ export function readFile(text: string): Entry[] {
 function bytesOfValue(name: string, value: unknown): Bytes {
   if (typeof value === 'string') return fromText(value);
   const { lines, base64, lease } = (value ?? {}) as { lines?: unknown; base64?: unknown; lease?: unknown };
-  if (lease !== undefined) throw new Error(`${name} has a lease: use rosterctl import for this file`);
+  if (lease !== undefined) throw new Error(`${name} has a lease; import this file with rosterctl import`);
   if (typeof base64 === 'string') return bytesOf(base64, name);
   if (Array.isArray(lines) && lines.every((line) => typeof line === 'string')) return fromText(lines.join('\n'));
-  throw new Error(`the value of ${name} is not a text, {"lines":[...]} or {"base64":"..."}`);
+  throw new Error(`the value of ${name} must be a string, {"lines":[...]} or {"base64":"..."}`);
 }
 
 function bytesOf(base64: string, name: string): Bytes {
   try {
     return atob(base64);
   } catch {
-    throw new Error(`${name}: the base64 is not valid`);
+    throw new Error(`${name}: invalid base64`);
   }
 }
 
 function pairOf(entry: unknown, i: number): Entry {
   const { key, value, keyEncoding, valueEncoding } = (entry ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof key !== 'string' || typeof value !== 'string' || key === '') {
-    throw new Error(`entry ${i + 1} needs the texts "key" and "value"`);
+    throw new Error(`entry ${i + 1} must have the string fields "key" and "value"`);
   }
   const bytes = (text: string, encoding: unknown) => (encoding === 'base64' ? bytesOf(text, key) : fromText(text));
   return { key: bytes(key, keyEncoding), value: bytes(value, valueEncoding) };

@@ -24,7 +24,7 @@ export async function readChosen(choice: readonly Choice[]): Promise<readonly Pa
   for (const { at, isFolder } of choice) {
     if (isFolder) {
       const { count } = await readPrefix(at, { count_only: true });
-      if (found.size + count > KEYS_MAX) throw refused(t('These are more than {n} keys.', { n: KEYS_MAX }));
+      if (found.size + count > KEYS_MAX) throw refused(t('Selections are limited to {n} keys.', { n: KEYS_MAX }));
     }
     const pairs = isFolder ? (await readAll(at, PAGE)).pairs : [(await readKey(at)).pair];
     for (const pair of pairs) if (pair !== undefined) found.set(pair.key, pair);
@@ -44,7 +44,7 @@ export async function planMoves(pairs: readonly Pair[], from: Bytes, to: Bytes):
   const targets = pairs.map(({ key }) => to + key.slice(from.length));
   const sources = new Set(pairs.map(({ key }) => key));
   if (to === from || targets.some((key) => sources.has(key))) {
-    throw refused(t('A folder cannot be copied into itself.'));
+    throw refused(t('The destination overlaps the selected keys.'));
   }
   const moves: Move[] = [];
   for (let at = 0; at < pairs.length; at += BATCH) {
@@ -96,8 +96,8 @@ export async function runSteps(calls: readonly Call[], reason: string): Promise<
     if (succeeded === true) continue;
     throw refused(
       i === 0
-        ? t('Somebody has changed one of these keys meanwhile. Nothing was done.')
-        : t('Somebody has changed one of these keys meanwhile. {n} are done.', { n: i * BATCH }),
+        ? t('A selected key was modified concurrently. No changes were made.')
+        : t('A selected key was modified concurrently. The operation stopped after {n} keys.', { n: i * BATCH }),
     );
   }
 }

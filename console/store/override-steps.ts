@@ -35,5 +35,5 @@ export async function take({ key, value, modRevision }: Step, reason = ''): Prom
   const { ok } = await (value === undefined
     ? deleteKey(key, modRevision, reason)
     : saveKey(key, value, modRevision, reason));
-  if (!ok) throw new StoreError(412, { error: 'somebody else has just changed it' });
+  if (!ok) throw new StoreError(412, { error: 'the override was modified concurrently; try again' });
 }

@@ -14,8 +14,8 @@ export async function revisionAt(time: Date): Promise<number> {
   if (revision !== '0') return Number(revision);
   throw new Error(
     first === '0'
-      ? t('The store has kept no times yet.')
-      : t('The history begins {time}.', { time: when(Number(first)) }),
+      ? t('No timestamped history is available yet.')
+      : t('History is available only from {time} onward.', { time: when(Number(first)) }),
   );
 }
 

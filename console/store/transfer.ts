@@ -52,7 +52,7 @@ function textOf(file: ArrayBuffer): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(file);
   } catch {
-    throw new Error('the file is not UTF-8: save it in this encoding');
+    throw new Error('the file is not valid UTF-8; convert it and try again');
   }
 }
 
@@ -89,7 +89,7 @@ export async function runImport(plan: Plan, reason: string, onWritten: (keys: nu
   for (const [i, { path, request }] of importCalls(plan).entries()) {
     const { succeeded } = await rpc<{ succeeded?: boolean }>(path, request, reason);
     if (succeeded !== true)
-      throw new StoreError(409, { error: 'some of the keys have changed since the plan was made' });
+      throw new StoreError(409, { error: 'some keys have changed since the preview; select the file again' });
     onWritten(Math.min((i + 1) * PAGE, all));
   }
 }

@@ -31,9 +31,9 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     await editor().click();
   }
   async function save(): Promise<string> {
-    const preview = (await page.getByRole('region', { name: 'Before you save' }).textContent()) ?? '';
+    const preview = (await page.getByRole('region', { name: 'Review changes' }).textContent()) ?? '';
     await page.getByRole('button', { name: 'Save', exact: true }).click();
-    await page.getByRole('region', { name: 'Before you save' }).waitFor({ state: 'detached' });
+    await page.getByRole('region', { name: 'Review changes' }).waitFor({ state: 'detached' });
     return preview;
   }
 

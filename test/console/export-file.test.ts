@@ -42,12 +42,12 @@ it('reads answers of /kv/ and plain objects, and says what is wrong with other f
     { key: 'b', value: '{"c":1}' },
   ]);
   const complaints = {
-    '{': /^the file is not JSON/,
-    '7': /^expected a file of rosterctl export/,
-    '[{"key":""}]': 'entry 1 needs the texts "key" and "value"',
-    '{"rosterExport":2}': 'a newer rosterctl has written this file',
+    '{': /^the file is not valid JSON/,
+    '7': /^expected a rosterctl export file/,
+    '[{"key":""}]': 'entry 1 must have the string fields "key" and "value"',
+    '{"rosterExport":2}': 'the file was exported by a newer version of rosterctl',
     '{"rosterExport":1,"keys":{"a":{"value":"1","lease":"5","ttl":9}}}': /^a has a lease/,
-    '{"rosterExport":1,"keys":{"a":{"base64":"%"}}}': 'a: the base64 is not valid',
+    '{"rosterExport":1,"keys":{"a":{"base64":"%"}}}': 'a: invalid base64',
   };
   for (const [text, complaint] of Object.entries(complaints)) expect(() => readFile(text), text).toThrow(complaint);
 });

@@ -39,9 +39,9 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
   async function enter(name: string, hash: string, onLogin?: (page: Page) => Promise<void>): Promise<Page> {
     const { page } = await openTab(browser, `${member.url}/console/#/${hash}`);
     await page.getByRole('heading', { name: 'Log in to prod-eu' }).waitFor();
-    await page.getByText(/You reach the store through/).waitFor();
+    await page.getByText(/Connected to member/).waitFor();
     await onLogin?.(page);
-    await page.getByLabel('Name', { exact: true }).fill(name);
+    await page.getByLabel('Username', { exact: true }).fill(name);
     await page.getByLabel('Password', { exact: true }).fill('pass');
     await page.keyboard.press('Enter');
     await button(page, name).waitFor();
@@ -60,10 +60,10 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
 
   it('names the store and the user, and offers a reader only what the store allows', async () => {
     const page = await enter('mira', 'access');
-    await page.getByRole('heading', { name: 'Only users with the role root see who may do what.' }).waitFor();
+    await page.getByRole('heading', { name: 'You need the root role to view users and roles.' }).waitFor();
     await page.getByRole('link', { name: 'prod-eu' }).waitFor();
     await button(page, 'mira').click();
-    await page.getByText('mira, may read /team/').waitFor();
+    await page.getByText('mira has read access to /team/').waitFor();
     await button(page, 'More').click();
     await expect.poll(() => page.locator('.nav .menu a:visible').allTextContents()).toEqual(['Watch', 'Tools']);
     await page.getByRole('link', { name: 'Tools' }).click();
@@ -96,11 +96,11 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
 
   it('keeps the focus near what has vanished', async () => {
     const page = await enter('root', 'access');
-    await button(page, 'Change leaver…').click();
+    await button(page, 'Edit leaver…').click();
     await button(page, 'Delete leaver…').click();
     await page.getByRole('heading', { name: 'Delete leaver?' }).waitFor();
     await button(page, 'Delete').click();
-    await button(page, 'Change leaver…').waitFor({ state: 'detached' });
+    await button(page, 'Edit leaver…').waitFor({ state: 'detached' });
     await expect.poll(() => focused(page)).toMatch(/^Users/);
     await page.context().close();
   });
@@ -117,11 +117,11 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
 
   it('changes a password and takes a role away', async () => {
     const page = await enter('root', 'access');
-    await button(page, 'Change mira…').click();
+    await button(page, 'Edit mira…').click();
     await page.getByLabel('New password').fill('new');
     await page.getByRole('checkbox', { name: 'reader' }).uncheck();
     await button(page, 'Save').click();
-    await page.getByRole('region', { name: 'Users' }).getByText('no role, so nothing is allowed').waitFor();
+    await page.getByRole('region', { name: 'Users' }).getByText('No roles (no access)').waitFor();
     await member.ok(`${AUTH}Authenticate`, { name: 'mira', password: 'new' });
     await page.context().close();
   });

@@ -21,7 +21,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
   const open = (hash: string) => page.goto(url(hash));
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const editor = () => page.locator('.cm-content').first();
-  const before = () => page.getByRole('region', { name: 'Before you save' });
+  const before = () => page.getByRole('region', { name: 'Review changes' });
   const past = () => page.getByRole('complementary', { name: 'History' });
   const keyUrl = (key: string) => `http://${store.endpoint}/kv/${encodeURIComponent(key)}`;
   const get = async (key: string) => (await fetch(keyUrl(key))).text();
@@ -43,7 +43,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
     tab = await openTab(browser, url('keys'), { viewport: { width: 1440, height: 900 } });
     page = tab.page;
-    await button('No name').click();
+    await button('Skip').click();
   });
   beforeEach(() => void tab.faults.splice(0));
   afterAll(async () => {
@@ -55,26 +55,26 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await put('/app/limits', '{"requests": 1}');
     await open('keys//app/limits');
     await typeAtEnd('{{');
-    await page.getByText('not valid').waitFor();
+    await page.getByText('Invalid:').waitFor();
     await button('Save').click();
     await page.getByRole('dialog').getByRole('button', { name: 'Save anyway' }).click();
     await expect.poll(() => get('/app/limits')).toBe('{"requests": 1}{{');
     await before().waitFor({ state: 'detached' });
-    await page.getByText('not valid').waitFor();
+    await page.getByText('Invalid:').waitFor();
   });
 
   it('keeps unsaved text and its reason over a reload, and marks the key in the tree', async () => {
     await put('/app/text', 'first line');
     await open('keys//app/text');
     await typeAtEnd(' UNSAVED');
-    await page.getByLabel('Why', { exact: true }).fill('because');
+    await page.getByLabel('Reason', { exact: true }).fill('because');
     await page.reload();
     await editor().getByText('first line UNSAVED').waitFor();
-    expect(await page.getByLabel('Why', { exact: true }).inputValue()).toBe('because');
+    expect(await page.getByLabel('Reason', { exact: true }).inputValue()).toBe('because');
     const row = page.getByRole('treeitem', { name: 'text' });
-    await row.getByRole('img', { name: 'not saved' }).waitFor();
+    await row.getByRole('img', { name: 'Unsaved' }).waitFor();
     await button('Discard').click();
-    await row.getByRole('img', { name: 'not saved' }).waitFor({ state: 'detached' });
+    await row.getByRole('img', { name: 'Unsaved' }).waitFor({ state: 'detached' });
   });
 
   it('changes only the typed letter of a value with CRLF, and returns the focus after a save', async () => {
@@ -83,7 +83,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await page.locator('.cm-line').nth(1).click();
     await page.keyboard.press('End');
     await page.keyboard.type('X');
-    await before().getByText('1 line changes').waitFor();
+    await before().getByText('1 line changed').waitFor();
     await page.keyboard.press('ControlOrMeta+s');
     await page.keyboard.type('more');
     await page.keyboard.press('Enter');
@@ -123,7 +123,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await tree.evaluate((element) => {
       element.scrollTop = 0;
     });
-    await page.getByRole('treeitem', { name: 'Find in /flat/…' }).click();
+    await page.getByRole('treeitem', { name: 'Search in /flat/…' }).click();
     await page.keyboard.type('k051');
     await page.getByText('10 matches in 1,000 keys').waitFor();
     await page.keyboard.press('Escape');
@@ -138,7 +138,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await expect.poll(() => entries.first().textContent()).toMatch(/^bob\d\d:\d\dPort 80 is taken.*port.*80.*81$/);
     // The line of the host is still that of the first version.
     await expect.poll(() => page.locator('.cm-notes').textContent()).toMatch(/bob, \d\d:\d\d.*ann, \d\d:\d\d/);
-    await page.getByRole('region', { name: 'The last change' }).getByText('bob saved').waitFor();
+    await page.getByRole('region', { name: 'Latest change' }).getByText('Saved by bob').waitFor();
     await button('Undo…').click();
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
     await expect.poll(() => get('/config/prod/app.json')).toContain('"port": 80');
@@ -154,7 +154,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await page.getByRole('heading', { name: '/config/prod/app.json' }).waitFor({ state: 'detached' });
     await open('keys//config/prod/app.json');
     const compare = page.getByRole('region', { name: 'Compare' });
-    await compare.getByText('2 of 3 settings differ').waitFor();
+    await compare.getByText('Differences in 2 of 3 settings').waitFor();
     const row = compare.getByRole('row', { name: 'port' });
     expect(await row.getByRole('cell').allTextContents()).toEqual(['80', '81', '90']);
     await button('Copy prod to staging…').click();
@@ -162,7 +162,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     expect(await get('/config/staging/app.json')).toContain('90');
     await button('Save').click();
     await expect.poll(() => get('/config/staging/app.json')).toBe(await get('/config/prod/app.json'));
-    await past().getByText('As in prod').waitFor();
+    await past().getByText('Copied from prod').waitFor();
   });
 
   it('shows all keys as of a time that is in the address, and deleted keys of people', async () => {
@@ -173,7 +173,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await open(`keys?at=${then}`);
     await page.getByRole('treeitem', { name: '/old/' }).waitFor();
     expect(await page.getByRole('treeitem', { name: '/new/' }).count()).toBe(0);
-    await page.getByRole('link', { name: 'Back to now' }).click();
+    await page.getByRole('link', { name: 'Back to latest' }).click();
     await page.getByRole('treeitem', { name: '/new/' }).waitFor();
     await button('View').click();
     await page.getByRole('link', { name: 'Deleted keys' }).click();
@@ -189,7 +189,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await put('/moved/new/port', 'there already');
     await open('keys//moved/old/port');
     await button('View').click();
-    await button('Copy, rename or delete keys…').click();
+    await button('Select keys…').click();
     await page
       .getByRole('treeitem', { name: /^old\// })
       .locator('.box')
@@ -198,9 +198,9 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     const dialog = page.getByRole('dialog', { name: 'Copy or rename 3 keys' });
     await dialog.getByLabel('To', { exact: true }).fill('/moved/old/copy/');
     await dialog.getByLabel('To', { exact: true }).fill('/moved/new/');
-    await dialog.getByText('1 key is there already and gets the new value: /moved/new/port').waitFor();
-    await dialog.getByLabel('Rename: delete the old keys').check();
-    await dialog.getByLabel('Why?').fill('A better name');
+    await dialog.getByText('1 existing key will be overwritten: /moved/new/port').waitFor();
+    await dialog.getByLabel('Rename (delete the original keys)').check();
+    await dialog.getByLabel('Reason').fill('A better name');
     await dialog.getByRole('button', { name: 'Copy', exact: true }).click();
     await expect.poll(() => get('/moved/new/db/host')).toBe('db/host');
     expect([await get('/moved/new/port'), (await fetch(keyUrl('/moved/old/port'))).status]).toEqual(['port', 404]);
@@ -208,11 +208,11 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await open('keys//moved/new/port');
     await past().getByText('A better name').waitFor();
     await button('View').click();
-    await button('Copy, rename or delete keys…').click();
+    await button('Select keys…').click();
     await page.getByRole('treeitem', { name: 'port', exact: true, selected: true }).click();
     await page.keyboard.press('ArrowUp');
-    await page.keyboard.press('Space');
-    await page.getByText('2 chosen').waitFor();
+    await page.keyboard.press('Space used');
+    await page.getByText('2 selected').waitFor();
     await button('Delete…').click();
     const question = page.getByRole('dialog', { name: 'Delete 3 keys?' });
     expect(await question.getByRole('button', { name: 'Delete', exact: true }).isDisabled()).toBe(true);
@@ -248,7 +248,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
 
   it('opens a found key on a phone with the focus on its title', async () => {
     const phone = await openTab(browser, url('keys'), { viewport: { width: 390, height: 844 } });
-    await phone.page.getByRole('button', { name: 'No name' }).click();
+    await phone.page.getByRole('button', { name: 'Skip' }).click();
     await phone.page.getByLabel('Search keys and values').fill('windows app');
     await phone.page.getByRole('link', { name: '/app/windows' }).click();
     await phone.page.getByRole('heading', { name: '/app/windows' }).waitFor();
@@ -292,7 +292,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await typeAtEnd('SECRET');
     await call('auth/enable', {});
     // The page begins anew by itself. A reload from here would meet that one.
-    await page.getByRole('textbox', { name: 'Name', exact: true }).fill('mira');
+    await page.getByRole('textbox', { name: 'Username', exact: true }).fill('mira');
     const kept = () => page.evaluate(() => JSON.stringify((globalThis as unknown as Dom).sessionStorage));
     expect(await kept()).not.toContain('SECRET');
     await page.getByLabel('Password', { exact: true }).fill('pass');

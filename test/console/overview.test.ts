@@ -40,7 +40,7 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
 
   it('says that everything works, with a wire for each service and file', async () => {
     await expect.poll(() => fleet.ask()).toBe('web');
-    await heading().getByText('Everything works.').waitFor();
+    await heading().getByText('All services healthy').waitFor();
     await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).waitFor();
     for (const file of ['upstreams.conf', 'backends.cfg']) await page.getByRole('link', { name: file }).waitFor();
   });
@@ -48,32 +48,36 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
   it('names a service that is down, why, and the change before it', async () => {
     await listenAt(await freePort(), 'tomas@laptop');
     await heading()
-      .getByText(/^web is down/)
+      .getByText(/^web has been down/)
       .waitFor();
     await expect.poll(() => heading().textContent()).toMatch(/since .*, \d+ seconds? after tomas changed its port\.$/);
-    await page.getByText(`The check finds nothing on port ${fleet.port}.`, { exact: true }).waitFor();
+    await page.getByText(`Connection refused on port ${fleet.port}.`, { exact: true }).waitFor();
   });
 
   it('says which file is refused for it', async () => {
-    await page.getByRole('link', { name: /^backends.cfg on web-1 is not written since/ }).waitFor();
-    await page.getByText('not written', { exact: true }).waitFor();
+    await page.getByRole('link', { name: /^backends.cfg on web-1 has been failing to update since/ }).waitFor();
+    await page.getByText('Update failed', { exact: true }).waitFor();
   });
 
   it('takes the change back, and everything works again', async () => {
-    await page.getByRole('button', { name: 'Undo the change by tomas…' }).click();
+    await page.getByRole('button', { name: 'Undo tomas’s change…' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
-    await heading().getByText('Everything works.').waitFor();
+    await heading().getByText('All services healthy').waitFor();
     await expect.poll(() => fleet.ask()).toBe('web');
     expect(tab.faults).toEqual([]);
   });
 
   it('says that the store accepts no changes when two of three members are dead', async () => {
     await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
-    await heading().getByText('The store accepts no changes').waitFor();
-    await expect.poll(() => heading().textContent()).toMatch(/only 1 of 3 members answers\.$/);
+    await heading()
+      .getByText(/^Cluster has (lost|had no) quorum$/)
+      .waitFor();
+    await expect.poll(() => heading().textContent()).toMatch(/only 1 of 3 members is reachable\.$/);
     // A page that is opened now can show what this member has.
     await page.reload();
-    await heading().getByText('The store accepts no changes').waitFor();
+    await heading()
+      .getByText(/^Cluster has (lost|had no) quorum$/)
+      .waitFor();
     await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).waitFor();
   });
 });

@@ -89,7 +89,7 @@ it('says since when a service is down, and why', () => {
   expect(problems.value).toMatchObject([
     { kind: 'service', level: 'bad', title: 'geo is down', why: 'tcp 10.0.0.7:80: connection refused' },
   ]);
-  expect(sentences()[0]).toMatch(/^geo is down since .*\d\d:\d\d.*\.$/);
+  expect(sentences()[0]).toMatch(/^geo has been down since .*\d\d:\d\d.*\.$/);
 });
 
 it('knows a failing instance that has no other key than the record of its agent', () => {
@@ -99,7 +99,7 @@ it('knows a failing instance that has no other key than the record of its agent'
 
 it('counts the failing instances of a service that still works', () => {
   store(registered, { '/catalog/geo/a': instance({ state: 'failing' }), '/catalog/geo/b': instance({ port: 81 }) });
-  expect(problems.value).toMatchObject([{ level: 'warn', title: '1 of 2 instances of geo fails' }]);
+  expect(problems.value).toMatchObject([{ level: 'warn', title: '1 of 2 geo instances is unhealthy' }]);
 });
 
 it('names the last change by a person only if the service reads the key', () => {
@@ -129,19 +129,19 @@ it('puts the store first, then services, then files, and what still works last',
   store(registered, { '/catalog/geo/a': instance({ state: 'failing' }) });
   membersAre(member('a'), member('b', { reachable: false }), member('c', { reachable: false }));
   expect(problems.value.map(({ title }: Problem) => title)).toEqual([
-    'The store accepts no changes',
+    'Cluster has lost quorum',
     'geo is down',
-    'x.cfg on web-1 is not written',
-    'x.cfg on web-2 is not what was written',
+    'x.cfg on web-1 failed to update',
+    'x.cfg on web-2 differs from the rendered output',
   ]);
-  expect(sentences()[0]).toBe('The store accepts no changes: only 1 of 3 members answers.');
-  expect(problems.value[0].why).toContain('Start 1 of these: b, c.');
-  expect(problems.value[2].why).toBe('HAProxy refuses it: no server in geo.');
+  expect(sentences()[0]).toBe('Cluster has lost quorum: only 1 of 3 members is reachable.');
+  expect(problems.value[0].why).toContain('Start 1 of these members to restore quorum: b, c.');
+  expect(problems.value[2].why).toBe('HAProxy rejected the file: no server in geo.');
   membersAre(member('a'), member('b'), member('c', { reachable: false }));
   expect(problems.value.map(({ title }: Problem) => title).slice(0, 3)).toEqual([
     'geo is down',
-    'x.cfg on web-1 is not written',
-    'c does not answer',
+    'x.cfg on web-1 failed to update',
+    'c is unreachable',
   ]);
 });
 

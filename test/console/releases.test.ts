@@ -31,13 +31,14 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const dialog = () => page.getByRole('dialog');
   const title = (text: string | RegExp) => page.getByRole('heading', { level: 1, name: text }).waitFor();
+  const saveAs = (release: number) => page.getByLabel(/^Save to /).filter({ hasText: `Release ${release} for all` });
   const poolsOf = () => [...pools.values()].map((read) => read());
   const type = async (value: string, why: string) => {
     await open(`keys/${PREFIX}pool`);
     await page.locator('.cm-content').first().click();
     await page.keyboard.press('ControlOrMeta+A');
     await page.keyboard.type(value);
-    await page.getByLabel('Why').fill(why);
+    await page.getByLabel('Reason').fill(why);
   };
 
   beforeAll(async () => {
@@ -52,7 +53,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     }
     tab = await openTab(browser, url('releases'), { viewport: { width: 1440, height: 900 } });
     page = tab.page;
-    await page.getByLabel('Your name').fill('ann');
+    await page.getByLabel('Display name').fill('ann');
     await page.keyboard.press('Enter');
   });
   beforeEach(() => void tab.faults.splice(0));
@@ -63,10 +64,10 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   });
 
   it('makes the first release, and says who runs it', async () => {
-    await title('There are no releases yet.');
-    await button('Make the first release…').click();
+    await title('No releases yet');
+    await button('Publish first release…').click();
     await page.getByLabel('Prefix').fill('/config/none');
-    await page.getByLabel('Why?').fill('First release');
+    await page.getByLabel('Reason').fill('First release');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
     await dialog().getByText('There are no keys under /config/none/.').waitFor();
     await page.getByLabel('Prefix').fill('/config/web');
@@ -80,7 +81,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await button('Publish').click();
     // The reason is missing.
     expect(await client.get(`${PREFIX}pool`)).toBe('10');
-    await page.getByLabel('Why').fill('More load');
+    await page.getByLabel('Reason').fill('More load');
     await button('Publish').click();
     await expect.poll(poolsOf).toEqual([20, 20, 20]);
     await open('releases');
@@ -91,7 +92,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
 
   it('tries a release on one program first, then gives it to everyone', async () => {
     await type('30', 'For the sale');
-    await page.getByLabel(/^As release 3 of/).selectOption('instance=web-2');
+    await saveAs(3).selectOption('instance=web-2');
     await button('Publish').click();
     await title(/^Release 3 has been in canary since .*, running on 1\/1 canary instances\.$/);
     expect(poolsOf()).toEqual([20, 30, 20]);
@@ -105,17 +106,17 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
 
   it('names the program that refuses a release and why, and ends the trial', async () => {
     await type('50', 'Even more');
-    await page.getByLabel(/^As release 4 of/).selectOption('instance=web-3');
+    await saveAs(4).selectOption('instance=web-3');
     await button('Publish').click();
     await title(/^web-3 rejected release 4, in canary since/);
     await page
-      .getByRole('region', { name: 'Who runs which release' })
+      .getByRole('region', { name: 'Instances by release' })
       .getByText(/pool.*40/)
       .waitFor();
     await open(`keys/${PREFIX}port`);
     await page.locator('.cm-content').first().click();
     await page.keyboard.type('1');
-    await page.getByText('This changes only the key, because release 4 is in canary.').waitFor();
+    await page.getByText('Release 4 is in canary, so saving updates the key without publishing a release.').waitFor();
     await button('Discard').click();
     await open('releases');
     await button('Abort canary…').click();
@@ -132,7 +133,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
       ['lots', 'instance=web-2'],
     ]) {
       await type(value!, 'A mistake');
-      if (trial !== undefined) await page.getByLabel(/^As release 5 of/).selectOption(trial);
+      if (trial !== undefined) await saveAs(5).selectOption(trial);
       await button('Publish').click();
       await page.getByText('/config/web/pool: expected an integer (schema of /config/web/)').waitFor();
       await button('Discard').click();
@@ -144,7 +145,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
 
   it('goes back by keyboard alone, also over what was changed without a release', async () => {
     await client.put(`${PREFIX}pool`, '35');
-    await page.getByText('Changed since, without a release: pool.').waitFor();
+    await page.getByText('Drift detected in pool.').waitFor();
     await page.getByRole('link', { name: 'For the sale' }).focus();
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('ArrowDown');
@@ -152,22 +153,22 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await page.getByRole('region', { name: 'Release 1' }).waitFor();
     await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
-    await dialog().getByText('Also take back what was changed without a release: pool').waitFor();
+    await dialog().getByText('Also overwrite drifted keys: pool').waitFor();
     await page.keyboard.press('Tab');
     await page.getByRole('checkbox').focus();
-    await page.keyboard.press('Space');
-    await page.getByLabel('Why?').focus();
+    await page.keyboard.press('Space used');
+    await page.getByLabel('Reason').focus();
     await page.keyboard.type('Too much');
     await page.keyboard.press('Enter');
     await title('Release 5 is stable, running on 3/3 instances.');
-    await page.getByRole('row', { name: /5 Too much release 1 again, stable/ }).waitFor();
+    await page.getByRole('row', { name: /5 Too much rollback to release 1, stable/ }).waitFor();
     expect(poolsOf()).toEqual([10, 10, 10]);
   });
 
   it('makes a release of what was changed without one', async () => {
     await client.put(`${PREFIX}pool`, '12');
-    await button('Make it a release…').click();
-    await page.getByLabel('Why?').fill('By hand');
+    await button('Publish current values…').click();
+    await page.getByLabel('Reason').fill('By hand');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
     await title('Release 6 is stable, running on 3/3 instances.');
   });
@@ -175,7 +176,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   it('compares any two releases, at an address', async () => {
     await open(`releases/${PREFIX}?release=3&against=1`);
     const pane = page.getByRole('region', { name: 'Release 3' });
-    await pane.getByRole('heading', { name: /3 against .* 1 of 2 keys differ/ }).waitFor();
+    await pane.getByRole('heading', { name: /Release 3 compared with .* 1 of 2 keys changed/ }).waitFor();
     expect(await pane.locator('ins').allTextContents()).toEqual(['30']);
     expect(await pane.locator('del').allTextContents()).toEqual(['10']);
   });
@@ -183,7 +184,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   it('speaks Chinese, fits a phone, and has no fault of accessibility', async () => {
     expect(tab.faults).toEqual([]);
     const phone = await openTab(browser, url('releases'), { viewport: { width: 390, height: 844 }, locale: 'zh-CN' });
-    await phone.page.getByRole('heading', { level: 1, name: '发布 6 已全量，3/3 个实例正在运行。' }).waitFor();
+    await phone.page.getByRole('heading', { level: 1, name: '版本 6 已全量发布，3/3 个实例正在运行。' }).waitFor();
     await phone.page.getByRole('link', { name: 'By hand' }).waitFor();
     for (const each of [phone.page, page]) {
       await each.evaluate(axe);
@@ -211,8 +212,8 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
     await title('Release 6 is stable, running on 3/3 instances.');
     // Nobody else has seen it yet: it still comes from `apply`.
-    await button('Go back to release 7…').click();
-    await dialog().getByRole('button', { name: 'Go back', exact: true }).click();
+    await button('Roll back to release 7…').click();
+    await dialog().getByRole('button', { name: 'Roll back', exact: true }).click();
     await expect.poll(() => client.get(`${PREFIX}mode`)).toBe('fast');
 
     await apply({ ...all, zone: 'a' }, '--canary', 'instance=web-2');
@@ -235,7 +236,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     try {
       await title('Release 10 is stable, running on 4/4 instances.');
       await type('13', 'Fails the check');
-      await page.getByLabel(/^As release 11 of/).selectOption('instance=lb-1');
+      await saveAs(11).selectOption('instance=lb-1');
       await button('Publish').click();
       await title(/^lb-1 rejected release 11, in canary since/);
       expect(await page.locator('.lede .btn.main').allTextContents()).toEqual(['Abort canary…']);
@@ -257,8 +258,8 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await damage(`/_roster/config/${PREFIX}`);
     const notice = page.getByText('The release records are damaged');
     await notice.waitFor();
-    await button('Make it a release…').click();
-    await page.getByLabel('Why?').fill('Repair');
+    await button('Publish current values…').click();
+    await page.getByLabel('Reason').fill('Repair');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
     await title(`Release ${next} is stable, running on 3/3 instances.`);
     expect(await notice.count()).toBe(0);

@@ -57,8 +57,8 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     agents.push(new Actor(process.execPath, [rosterMain, 'confd', '--endpoints', store.endpoint, ...args]));
     tab = await openTab(browser, `http://${store.endpoint}/console/#/services`);
     page = tab.page;
-    await page.getByLabel('Your name, for others who see your changes').fill('Ana');
-    await button('Use this name').click();
+    await page.getByLabel('Display name (shown next to your changes)').fill('Ana');
+    await button('Save name').click();
   });
   afterAll(async () => {
     await browser?.close();
@@ -70,7 +70,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
   it('says why an instance fails, on which host, and since when', async () => {
     await open('services/geo');
     const row = page.getByRole('row', { name: 'host-7' });
-    await row.getByText('fails').waitFor();
+    await row.getByText('Unhealthy').waitFor();
     await row.getByText('no route to the database').waitFor();
     expect(await row.textContent()).toMatch(/\d\d:\d\d:\d\d/);
     await list('Services')
@@ -80,10 +80,10 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
 
   it('finds the instances of a host', async () => {
     await open('services');
-    await page.getByLabel('Find a service').fill('host-8');
+    await page.getByLabel('Search services').fill('host-8');
     await list('Services').getByText('10.0.0.7:80').waitFor();
     expect(await list('Services').getByRole('link').allTextContents()).toEqual(['shop']);
-    await page.getByLabel('Find a service').fill('');
+    await page.getByLabel('Search services').fill('');
   });
 
   it('keeps what is typed right after / while the services are being read', async () => {
@@ -103,8 +103,8 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await asked;
     await fresh.keyboard.type('/sho');
     arrive();
-    await fresh.getByRole('heading', { name: 'Found 1 of 2' }).waitFor();
-    expect(await fresh.getByLabel('Find a service').inputValue()).toBe('sho');
+    await fresh.getByRole('heading', { name: 'Results 1 of 2' }).waitFor();
+    expect(await fresh.getByLabel('Search services').inputValue()).toBe('sho');
     await fresh.context().close();
   });
 
@@ -112,10 +112,10 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await open('services');
     const focused = () => page.evaluate(() => (globalThis as unknown as Dom).document.activeElement.textContent);
     await list('Services').getByRole('link', { name: 'shop' }).waitFor();
-    await page.getByLabel('Find a service').blur();
+    await page.getByLabel('Search services').blur();
     await page.keyboard.press('/');
     await page.keyboard.type('sho');
-    await list('Services').getByRole('heading', { name: 'Found 1 of 2' }).waitFor();
+    await list('Services').getByRole('heading', { name: 'Results 1 of 2' }).waitFor();
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
     await list('shop').getByText('host-7').waitFor();
@@ -123,20 +123,20 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     expect(await focused()).toContain('host-7');
     await page.keyboard.press('Escape');
     expect(await focused()).toBe('shop');
-    await page.getByLabel('Find a service').fill('');
+    await page.getByLabel('Search services').fill('');
   });
 
   it('shows the weight of an instance, and changes it with a reason', async () => {
     await open('services/shop');
-    await button('Weight of host-7: 5').click();
-    await page.getByLabel('Weight, or nothing').fill('3');
-    await page.getByLabel('Why?').fill('slow disk');
+    await button('Edit weight on host-7 (currently 5)').click();
+    await page.getByLabel('Weight (leave blank').fill('3');
+    await page.getByLabel('Reason').fill('slow disk');
     await inDialog('Save').click();
-    await button('Weight of host-7: 3').waitFor();
+    await button('Edit weight on host-7 (currently 3)').waitFor();
     expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ weight: 3 });
-    await page.getByText('Weight of host-7 is 3').waitFor();
+    await page.getByText('Set weight on host-7 to 3').waitFor();
     await page.getByText('“slow disk”').waitFor();
-    await list('Services').getByText('host-7 has weight 3, the others 5').waitFor();
+    await list('Services').getByText('Weight 3 on host-7, 5 elsewhere').waitFor();
   });
 
   it('drains an instance by keyboard, and says who did it and why', async () => {
@@ -144,15 +144,15 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     const row = page.getByRole('row', { name: 'host-8' });
     await row.getByRole('button', { name: 'Drain…' }).focus();
     await page.keyboard.press('Enter');
-    await page.getByLabel('Why?').fill('new disk');
+    await page.getByLabel('Reason').fill('new disk');
     await page.keyboard.press('Enter');
-    await row.getByText('drained').waitFor();
+    await row.getByText('Drained').waitFor();
     await list('Services')
-      .getByText(/1 of 2 drained, by Ana since .*: “new disk”/)
+      .getByText(/1 of 2 drained since .* \(Ana\): “new disk”/)
       .waitFor();
-    await row.getByRole('button', { name: 'Use again…' }).click();
-    await inDialog('Use again').click();
-    await row.getByText('passes').waitFor();
+    await row.getByRole('button', { name: 'Resume…' }).click();
+    await inDialog('Resume').click();
+    await row.getByText('Healthy', { exact: true }).waitFor();
   });
 
   it('shows invalid records with their reasons, and never as drained or healthy', async () => {
@@ -166,11 +166,25 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await open('services/shop');
     await page.getByRole('heading', { name: 'shop has an invalid record' }).waitFor();
     const textOf = (host: string) => () => page.getByRole('row', { name: host }).textContent();
-    await expect.poll(textOf('host-8')).toMatch(/passes.*unknown field "reason"/);
-    await expect.poll(textOf('host-9')).toMatch(/invalid.*ip must be an IP address/);
+    await expect.poll(textOf('host-8')).toMatch(/Healthy.*unknown field "reason"/);
+    await expect.poll(textOf('host-9')).toMatch(/Invalid.*ip must be an IP address/);
     await open('overview');
     await page.getByText('Invalid override: unknown field "reason"').waitFor();
     for (const key of Object.keys(records)) await fetch(url(key), { method: 'DELETE' });
+  });
+
+  it('keeps the lines of a diff aligned after the styles of this screen have loaded', async () => {
+    const key = `http://${store.endpoint}/kv/lines`;
+    await fetch(key, { method: 'PUT', body: 'one\ntwo' });
+    await open('services');
+    await list('shop').or(list('geo')).waitFor();
+    await open('keys/lines');
+    await page.locator('.cm-line', { hasText: 'two' }).click();
+    await page.keyboard.type('x');
+    const leftOf = async (kind: string) => (await page.locator(`.l.${kind} > i`).boundingBox())!.x;
+    expect(await leftOf('same')).toBe(await leftOf('add'));
+    expect(await page.evaluate("getComputedStyle(document.querySelector('.l.same')).columnCount")).toBe('auto');
+    await button('Discard').click();
   });
 
   it('says of a file that was never written that it never was, and why', async () => {
@@ -179,7 +193,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await files.getByText('The file has never been written.').waitFor();
     await files.getByText('no such word').waitFor();
     await files.getByRole('link', { name: 'good.cfg' }).click();
-    await page.getByText(/^Written on web-1 \d\d:\d\d:\d\d\.$/).waitFor();
+    await page.getByText(/^Last updated on web-1 at \d\d:\d\d:\d\d\.$/).waitFor();
     await page.locator('.cm-content').getByText('10.0.0.7:80').first().waitFor();
     expect([existsSync(join(folder, 'good.cfg')), existsSync(join(folder, 'never.cfg'))]).toEqual([true, false]);
     expect(tab.faults).toEqual([]);

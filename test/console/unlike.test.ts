@@ -69,16 +69,16 @@ describe('services unlike the others', () => {
     failures.pairs.value = pairs({ '/_roster/failures/down/h1:down:80': { since, checks } });
     const by = { time: new Date(since), name: 'ana@laptop', claimed: false, reason: 'new disk' };
     const [down, partly, out, ...rest] = sentences(new Map([['out/h1:out:80', by]]));
-    expect(down).toMatch(/^down: Down since .*, refuses port 80$/);
-    expect(partly).toBe('partly: 1 of 2 failing');
-    expect(out).toMatch(/^out: 1 of 2 drained, by ana since .*: “new disk”$/);
+    expect(down).toMatch(/^down: Down since .*, connection refused on port 80$/);
+    expect(partly).toBe('partly: 1 of 2 unhealthy');
+    expect(out).toMatch(/^out: 1 of 2 drained since .* \(ana\): “new disk”$/);
     expect(rest).toEqual([
-      'old: 1 of 3 on release 1, the others on 2',
-      'heavy: h1 has weight 2, the others 10',
-      'narrow: All 2 are in zone a',
-      'single: Has a single instance',
+      'old: 1 of 3 on version 1, the rest on 2',
+      'heavy: Weight 2 on h1, 10 elsewhere',
+      'narrow: All 2 instances are in zone a',
+      'single: Only one instance',
     ]);
-    expect(commonOf(sorted(services.value).alike)).toBe('all pass, 2 zones or more, weight 10');
+    expect(commonOf(sorted(services.value).alike)).toEqual(['at least 2 zones each', 'weight 10']);
   });
 
   it('says nothing of what most services share', () => {

@@ -39,7 +39,7 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
   }
   const form = (page: Page) => page.getByRole('button', { name: 'Log in', exact: true });
   async function login(page: Page, name: string): Promise<void> {
-    await page.getByRole('textbox', { name: 'Name', exact: true }).fill(name);
+    await page.getByRole('textbox', { name: 'Username', exact: true }).fill(name);
     await page.getByLabel('Password', { exact: true }).fill('pass');
     await form(page).click();
     await page.getByRole('link', { name: 'Keys' }).waitFor();
@@ -66,7 +66,7 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await login(one, 'root');
     await type(one, 'DRAFT');
     const other = await open('watch');
-    await other.getByRole('button', { name: 'Start' }).click();
+    await other.getByRole('button', { name: 'Watch', exact: true }).click();
     await mark(one);
     await mark(other);
     await logout(one);
@@ -87,9 +87,9 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await login(page, 'root');
     await type(page, 'LAST');
     await endLogin();
-    await page.getByText(/Your login ended at/).waitFor();
+    await page.getByText(/Your session expired at/).waitFor();
     await page.reload();
-    await page.getByText('Your text in a is kept.').waitFor();
+    await page.getByText('Your draft of a has been preserved.').waitFor();
     await login(page, 'root');
     await page.locator('.cm-content', { hasText: 'LAST' }).waitFor();
   });
@@ -101,12 +101,12 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await type(page, 'FIRST');
     await mark(page);
     await endLogin();
-    await page.getByText(/Your login ended at \d\d:\d\d:\d\d\./).waitFor();
+    await page.getByText(/Your session expired at \d\d:\d\d:\d\d\./).waitFor();
     await login(page, 'root');
     await page.locator('.cm-content', { hasText: 'FIRST' }).waitFor();
     expect(await isMarked(page)).toBe(true);
     await endLogin();
-    await page.getByText(/Your login ended at \d\d:\d\d:\d\d\./).waitFor();
+    await page.getByText(/Your session expired at \d\d:\d\d:\d\d\./).waitFor();
     await login(page, 'mira');
     await expect.poll(() => isMarked(page)).toBe(false);
   });

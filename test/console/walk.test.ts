@@ -56,12 +56,12 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   });
 
   it('asks once for a name, gives it with changes, and shows who wrote a key', async () => {
-    await page.getByLabel('Your name, for others who see your changes').fill('Änn');
-    await button('Use this name').click();
-    await expect.poll(() => button('No name').count()).toBe(0);
+    await page.getByLabel('Display name (shown next to your changes)').fill('Änn');
+    await button('Save name').click();
+    await expect.poll(() => button('Skip').count()).toBe(0);
     await page.reload();
     await page.getByRole('link', { name: 'Keys' }).waitFor();
-    expect(await button('No name').count()).toBe(0);
+    expect(await button('Skip').count()).toBe(0);
     await put('/who/wrote', '1');
     await open('keys/%2Fwho%2Fwrote');
     await page.locator('.cm-content').focus();
@@ -95,12 +95,12 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await page.locator('.cm-content', { hasText: 'burst' }).focus();
       await page.keyboard.press('ControlOrMeta+a');
       await page.keyboard.type('{"burst": 900}');
-      const before = page.getByRole('region', { name: 'Before you save' });
+      const before = page.getByRole('region', { name: 'Review changes' });
       await before.getByText('900').waitFor();
       await page.keyboard.press('ControlOrMeta+s');
       await expect
         .poll(() => page.evaluate(() => (globalThis as unknown as Dom).document.activeElement.ariaLabel))
-        .toBe('Why');
+        .toBe('Reason');
       await page.keyboard.press('Enter');
       await before.waitFor({ state: 'detached' });
       expect(await get('/config/app/limits.json')).toContain('900');
@@ -110,7 +110,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     it('creates a key', async () => {
       await open('keys');
       await button('New key…').click();
-      await page.getByLabel('Name of the new key').fill('/fresh/ключ');
+      await page.getByLabel('New key name').fill('/fresh/ключ');
       await page.keyboard.press('Enter');
       await page.locator('.cm-content').click();
       await page.keyboard.type('value');
@@ -123,11 +123,11 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await open('keys/list');
       await page.locator('.cm-line', { hasText: 'a' }).click();
       await page.keyboard.type('1');
-      await page.getByText('Before you save').waitFor();
+      await page.getByText('Review changes').waitFor();
       await put('list', 'a\nb\nc\nd2\n');
       const conflict = page.getByRole('region', { name: 'Conflict' });
       await conflict.getByText('d2').waitFor();
-      await conflict.getByRole('button', { name: 'Merge both' }).click();
+      await conflict.getByRole('button', { name: 'Merge' }).click();
       await button('Save').click();
       await expect.poll(() => get('list')).toMatch(/^(?:a1|1a)\nb\nc\nd2\n$/);
     });
@@ -137,15 +137,15 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await put('gone', 'second\n');
       await open('keys/gone');
       const history = page.getByRole('complementary', { name: 'History' });
-      await history.getByText('created').click();
-      const since = page.getByRole('region', { name: 'Changes since then' }).first();
+      await history.getByText('Created').click();
+      const since = page.getByRole('region', { name: 'Changes since this version' }).first();
       await since.getByText('second').waitFor();
-      await page.getByRole('link', { name: 'Back to now' }).click();
+      await page.getByRole('link', { name: 'Back to latest' }).click();
       await page.getByRole('region', { name: 'Key', exact: true }).getByRole('button', { name: 'More' }).click();
       await button('Delete…').click();
       await dialog('Delete').click();
       await expect.poll(() => get('gone')).toContain('key not found');
-      await history.getByText('created').click();
+      await history.getByText('Created').click();
       await page.locator('.cm-content', { hasText: 'first' }).waitFor();
       await button('Restore…').click();
       await button('Create').click();
@@ -204,10 +204,10 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await row.getByRole('link', { name: '10.0.0.7:8080' }).waitFor();
     await row.getByRole('button', { name: 'Drain…' }).click();
     await dialog('Drain').click();
-    await row.getByText('drained').waitFor();
+    await row.getByText('Drained').waitFor();
     await expect.poll(async () => (await fetch(keyUrl(key))).status).toBe(404);
-    await row.getByRole('button', { name: 'Use again…' }).click();
-    await dialog('Use again').click();
+    await row.getByRole('button', { name: 'Resume…' }).click();
+    await dialog('Resume').click();
     await expect.poll(() => get(key)).toBe('10.0.0.7:8080');
     await row.getByRole('button', { name: 'Drain…' }).waitFor();
   });
@@ -223,11 +223,11 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   });
 
   it('lets the recent changes wait under the pointer, but not after another screen was open', async () => {
-    const recent = page.getByRole('region', { name: 'Recent changes' });
+    const recent = page.getByRole('region', { name: 'All changes' });
     await open('overview/changes');
     await recent.hover();
     await put('pointed/1', 'x');
-    await recent.getByRole('button', { name: /^Show \d+ newer$/ }).waitFor();
+    await recent.getByRole('button', { name: /^Show \d+ new changes?$/ }).waitFor();
     await open('tools');
     await page.getByRole('heading', { name: 'Export' }).waitFor();
     await page.mouse.move(5, 5);
@@ -240,14 +240,14 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
 
   it('shows the release of each member', async () => {
     await open('overview/store');
-    await page.getByRole('columnheader', { name: 'Release' }).waitFor();
+    await page.getByRole('columnheader', { name: 'Version' }).waitFor();
     await expect.poll(() => page.getByRole('cell', { name: ROSTER_VERSION, exact: true }).count()).toBe(3);
   });
 
   it('continues a watch across a restart of the server, without a gap', async () => {
     await open('watch');
-    await page.getByLabel('Keys below').fill('w/');
-    await button('Start').click();
+    await page.getByLabel('Prefix').fill('w/');
+    await button('Watch').click();
     const rows = page.getByRole('row');
     await seesPutOf('w/1', 'before', rows.getByText('w/1'));
     await server().kill();
@@ -267,9 +267,9 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
 
   it('shows every change since a revision, also if they come in many responses', async () => {
     await open('watch');
-    await page.getByLabel('Keys below').fill('/many/');
-    await page.getByLabel('from revision').fill('1');
-    await button('Start').click();
+    await page.getByLabel('Prefix').fill('/many/');
+    await page.getByLabel('Start revision').fill('1');
+    await button('Watch').click();
     await page.getByText('300 changes').waitFor();
   });
 
@@ -289,18 +289,18 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   it('adds a member, lets it vote, and removes it', async () => {
     const added = await stage.cluster.place('m4');
     await open('overview/store');
-    await button('Change the members…').click();
+    await button('Manage members…').click();
     await page.getByLabel('Peer URL of the new member').fill(added.peerUrl);
-    await button('Add a learner').click();
-    await page.getByRole('cell', { name: 'no answer' }).waitFor();
+    await button('Add learner').click();
+    await page.getByRole('cell', { name: 'Unreachable' }).waitFor();
     await added.start();
-    const vote = page.getByRole('button', { name: 'Let it vote…' });
+    const vote = page.getByRole('button', { name: 'Promote to voter…' });
     // The store refuses until the member has received the log.
     await expect
       .poll(async () => {
         if ((await vote.count()) === 0) return true;
         await vote.click({ timeout: 5000 });
-        await dialog('Let it vote').click();
+        await dialog('Promote to voter').click();
         return false;
       })
       .toBe(true);
@@ -328,14 +328,14 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
         'put "/leader" "me"',
       );
       await button('Run').click();
-      await page.getByText('The conditions held.').waitFor();
+      await page.getByText('The conditions were met.').waitFor();
       await button('Run').click();
       await page.getByText('/leader = me').waitFor();
     });
 
     it('exports a prefix, shows what an import would change, and deletes the prefix', async () => {
       await open('tools');
-      await tool('Export').getByLabel('Keys below').fill('/many/');
+      await tool('Export').getByLabel('Prefix').fill('/many/');
       const [download] = await Promise.all([page.waitForEvent('download'), button('Export').click()]);
       const file = await readFile(await download.path(), 'utf8');
       await tool('Delete keys').getByRole('textbox').fill('/many/2');
@@ -349,8 +349,8 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await page
         .getByLabel('File to import')
         .setInputFiles({ name: 'keys.json', mimeType: 'application/json', buffer });
-      await page.getByText('100 created, 1 replaced, 199 already equal.').waitFor();
-      await button('Write 101 keys').click();
+      await page.getByText('100 to create, 1 to overwrite, 199 unchanged.').waitFor();
+      await button('Import 101 keys').click();
       await page.getByText('101 keys written').waitFor();
       expect([await get('/many/001'), await get('/many/299')]).toEqual(['x', 'x']);
     });
@@ -365,7 +365,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await reader.page.goto(url(hash));
       await reader.page.locator('main h1, main h2').first().waitFor({ state: 'attached' });
       const changes = reader.page.getByRole('button', {
-        name: /delete|remove|revoke|save|create|add|compact|run|change/i,
+        name: /delete|remove|revoke|save|create|add|compact|run|change|edit|manage|enable/i,
       });
       expect([hash, await changes.allTextContents()]).toEqual([hash, []]);
     }
@@ -419,17 +419,17 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await field('Name').fill('editor');
     await field('Keys').fill('/config/');
     await dialog('Add role').click();
-    await page.getByText('read and change /config/').waitFor();
+    await page.getByText('Read/write /config/').waitFor();
     await button('New user…').click();
     await field('Name').fill('ann');
     await field('Password').fill('pass');
     await page.getByRole('checkbox', { name: 'editor' }).check();
     await dialog('Add user').click();
     await page.getByRole('region', { name: 'Users' }).getByText('editor').waitFor();
-    await button('Ask for logins…').click();
-    await field('Password of root, who may do everything').fill('secret');
-    await dialog('Ask for logins').click();
-    await page.getByRole('textbox', { name: 'Name', exact: true }).fill('ann');
+    await button('Enable authentication…').click();
+    await field('Password for the root user (full access)').fill('secret');
+    await dialog('Enable authentication').click();
+    await page.getByRole('textbox', { name: 'Username', exact: true }).fill('ann');
     await page.getByLabel('Password', { exact: true }).fill('pass');
     await button('Log in').click();
     await open('keys//config/app/limits.json');

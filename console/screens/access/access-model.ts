@@ -95,14 +95,14 @@ export const DISABLE = call('disable', {});
 /** Keys of a permission: a text that ends with a slash stands for all keys that begin with it. */
 export function rangeText({ key, end }: Pick<Permission, 'key' | 'end'>): string {
   const name = shown(key);
-  if (end === '') return key.endsWith('/') ? t('only the key {name}', { name }) : name;
-  if (end === '\0') return key === '\0' || key === '' ? t('everything') : t('everything from {name} on', { name });
+  if (end === '') return key.endsWith('/') ? t('{name} (exact key)', { name }) : name;
+  if (end === '\0') return key === '\0' || key === '' ? t('all keys') : t('all keys from {name} onward', { name });
   if (end !== prefixEnd(key)) return `${name} … ${shown(end)}`;
   return key.endsWith('/') ? name : `${name}…`;
 }
 
 export const RIGHTS: Readonly<Record<Right, string>> = {
-  READWRITE: 'read and change',
-  READ: 'read',
-  WRITE: 'change',
+  READWRITE: 'Read/write',
+  READ: 'Read',
+  WRITE: 'Write',
 };

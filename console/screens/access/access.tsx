@@ -37,10 +37,10 @@ export function Screen(): JSX.Element {
     <main id="main" class="access">
       {value === undefined ? (
         <section class="lede">
-          <h1>{isRoot() ? t('Access') : t('Only users with the role root see who may do what.')}</h1>
+          <h1>{isRoot() ? t('Access') : t('You need the root role to view users and roles.')}</h1>
         </section>
       ) : null}
-      {failure.value === undefined ? null : <Wrong what={t('The store refused.')} error={failure.value} />}
+      {failure.value === undefined ? null : <Wrong what={t('The request failed.')} error={failure.value} />}
       {value === undefined ? null : (
         <>
           <Lede access={value} />
@@ -65,25 +65,27 @@ function Lede({ access: known }: { access: Access }): JSX.Element {
   const mighty = users.filter((user) => user.roles.includes(ROOT)).map(({ name }) => name);
   const title =
     mighty.length > NAMED_MAX
-      ? t('{n} users may do everything.', { n: mighty.length })
+      ? t('{n} users have full access.', { n: mighty.length })
       : mighty.length === 1
-        ? t('Only {name} may do everything.', { name: mighty[0]! })
-        : t('{names} may do everything.', { names: list(mighty) });
+        ? t('Only {name} has full access.', { name: mighty[0]! })
+        : t('{names} have full access.', { names: list(mighty) });
   return (
-    <section class="lede" aria-label={t('State')}>
-      <h1>{isOn ? title : t('Nobody has to log in: whoever reaches the store may do everything.')}</h1>
+    <section class="lede" aria-label={t('Status')}>
+      <h1>{isOn ? title : t('Authentication is disabled.')}</h1>
       <p>
         {isOn
-          ? t('{users} and {roles}. Everybody else has to log in and may do what the roles allow.', {
+          ? t('Authentication is enabled, with {users} and {roles}. Each user’s roles determine their permissions.', {
               users: count(users.length, '{n} user', '{n} users'),
               roles: count(roles.length, '{n} role', '{n} roles'),
             })
-          : t('Add users and roles first, and give them to your programs. Then ask for logins.')}
+          : t(
+              'Anyone who can connect has full access. Create users and roles and configure your clients before you enable authentication.',
+            )}
       </p>
       {mayChange() ? (
         <div class="acts">
           <button type="button" class="btn" onClick={() => ask(true)}>
-            {isOn ? t('Stop asking for logins…') : t('Ask for logins…')}
+            {isOn ? t('Disable authentication…') : t('Enable authentication…')}
           </button>
         </div>
       ) : null}
@@ -103,8 +105,8 @@ function Enable({ access: known, onClose }: { access: Access; onClose: () => voi
   const calls = (form: FormData) => enableCalls(known, (form.get('password') as string | null) ?? '');
   return (
     <FormDialog
-      title={t('Ask everybody for a login?')}
-      button={t('Ask for logins')}
+      title={t('Enable authentication?')}
+      button={t('Enable authentication')}
       commands={(form) => allCommands(hidden(calls(form)))}
       onSubmit={async (form) => {
         await run(calls(form));
@@ -112,10 +114,10 @@ function Enable({ access: known, onClose }: { access: Access; onClose: () => voi
       }}
       onClose={onClose}
     >
-      <p>{t('Programs without a user and a password lose their access at once.')}</p>
+      <p>{t('Clients without credentials will lose access immediately.')}</p>
       {isNew ? (
         <label>
-          {t('Password of root, who may do everything')}
+          {t('Password for the root user (full access)')}
           <input class="field" name="password" type="password" required placeholder=" " autocomplete="new-password" />
         </label>
       ) : null}
@@ -127,8 +129,8 @@ function Disable({ onClose }: { onClose: () => void }): JSX.Element {
   return (
     <FormDialog
       harmful
-      title={t('Stop asking for logins?')}
-      button={t('Stop asking')}
+      title={t('Disable authentication?')}
+      button={t('Disable authentication')}
       commands={() => allCommands([DISABLE])}
       onSubmit={async () => {
         await run([DISABLE]);
@@ -136,7 +138,7 @@ function Disable({ onClose }: { onClose: () => void }): JSX.Element {
       }}
       onClose={onClose}
     >
-      <p>{t('Then whoever reaches the store may read and change everything. Users and roles are kept.')}</p>
+      <p>{t('Anyone who can connect will have full access. Users and roles are preserved.')}</p>
     </FormDialog>
   );
 }
@@ -153,8 +155,8 @@ function Row({ name, onChange, children }: RowProps): JSX.Element {
       <b>{name}</b>
       <span>{children}</span>
       {mayChange() ? (
-        <button type="button" class="btn small" aria-label={t('Change {name}…', { name })} onClick={onChange}>
-          {t('Change…')}
+        <button type="button" class="btn small" aria-label={t('Edit {name}…', { name })} onClick={onChange}>
+          {t('Edit…')}
         </button>
       ) : null}
     </li>
@@ -178,11 +180,7 @@ function Users({ access: { users } }: { access: Access }): JSX.Element {
       <ul class="allowed">
         {users.map((user) => (
           <Row key={user.name} name={user.name} onChange={() => setOpen(user)}>
-            {user.roles.length === 0 ? (
-              <span class="soft">{t('no role, so nothing is allowed')}</span>
-            ) : (
-              list(user.roles)
-            )}
+            {user.roles.length === 0 ? <span class="soft">{t('No roles (no access)')}</span> : list(user.roles)}
           </Row>
         ))}
       </ul>
@@ -223,7 +221,7 @@ function Roles({ access: { roles } }: { access: Access }): JSX.Element {
 }
 
 function Allowed({ permissions }: { permissions: readonly Permission[] }): JSX.Element {
-  if (permissions.length === 0) return <span class="soft">{t('allows nothing')}</span>;
+  if (permissions.length === 0) return <span class="soft">{t('No permissions')}</span>;
   return (
     <>
       {permissions.map((permission) => (
@@ -244,11 +242,11 @@ function Question({ access: known }: { access: Access }): JSX.Element | null {
   const who = (right: 'READ' | 'WRITE') => {
     const names = known.users.map(({ name }) => name);
     const allowed = names.filter((name) => allowedBy(known, name, right, fromText(key)) !== undefined);
-    return allowed.length === 0 ? t('nobody') : list(allowed);
+    return allowed.length === 0 ? t('No users') : list(allowed);
   };
   return (
-    <section class="part asked" aria-label={t('Who may?')}>
-      <h2>{t('Who may?')}</h2>
+    <section class="part asked" aria-label={t('Check permissions')}>
+      <h2>{t('Check permissions')}</h2>
       <input
         class="field mono"
         value={key}
@@ -260,9 +258,9 @@ function Question({ access: known }: { access: Access }): JSX.Element | null {
       <div role="status">
         {key === '' ? null : (
           <dl class="facts">
-            <dt>{t('May read it')}</dt>
+            <dt>{t('Read access')}</dt>
             <dd>{who('READ')}</dd>
-            <dt>{t('May change it')}</dt>
+            <dt>{t('Write access')}</dt>
             <dd>{who('WRITE')}</dd>
           </dl>
         )}

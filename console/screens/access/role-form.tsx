@@ -36,12 +36,12 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
         </label>
       ) : null}
       {kept.length === 0 ? null : (
-        <ul class="rights" aria-label={t('Allowed')}>
+        <ul class="rights" aria-label={t('Permissions')}>
           {kept.map((permission, i) => (
             <li key={permission.key + permission.end}>
               <RightField
                 right={permission.right}
-                label={t('Right')}
+                label={t('Permission')}
                 onChange={(right) => keep(kept.with(i, { ...permission, right }))}
               />
               <span class="mono">
@@ -50,21 +50,21 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
               <button
                 type="button"
                 class="btn small"
-                aria-label={t('Take away {name}', { name: rangeText(permission) })}
+                aria-label={t('Remove permission for {name}', { name: rangeText(permission) })}
                 onClick={() => keep(kept.filter((each) => each !== permission))}
               >
-                {t('Take away')}
+                {t('Remove')}
               </button>
             </li>
           ))}
         </ul>
       )}
       <fieldset class="allow">
-        <legend>{kept.length === 0 ? t('Allow to') : t('Also allow to')}</legend>
-        <RightField name="right" label={t('Right')} />
-        <select class="field" name="extent" aria-label={t('Which keys')}>
-          <option value="prefix">{t('all keys that begin with')}</option>
-          <option value="key">{t('only the key')}</option>
+        <legend>{t('Add permission')}</legend>
+        <RightField name="right" label={t('Permission')} />
+        <select class="field" name="extent" aria-label={t('Scope')}>
+          <option value="prefix">{t('Prefix')}</option>
+          <option value="key">{t('Exact key')}</option>
         </select>
         <input
           class="field mono"

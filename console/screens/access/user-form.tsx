@@ -56,7 +56,7 @@ export function UserForm({ user, onClose }: UserFormProps): JSX.Element {
           <label key={name}>
             <input type="checkbox" name="role" value={name} defaultChecked={user?.roles.includes(name) === true} />
             <span>{name}</span>
-            {name === ROOT ? <span class="soft">{t('may do everything')}</span> : null}
+            {name === ROOT ? <span class="soft">{t('full access')}</span> : null}
           </label>
         ))}
       </fieldset>

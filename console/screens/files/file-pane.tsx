@@ -32,8 +32,8 @@ export function FilePane({ id, file }: { id: Bytes; file: RenderedFile | undefin
 function Gone({ id }: { id: Bytes }): JSX.Element {
   const text =
     filesMirror.state.value === 'reading'
-      ? t('Reading…')
-      : t('No renderer reports this file any more: it has stopped, or its resource file was removed.');
+      ? t('Loading…')
+      : t('This file is no longer reported. Its renderer has stopped, or its template resource was removed.');
   return (
     <>
       <h1 class="title named">{shown(id)}</h1>
@@ -54,7 +54,7 @@ function Opened({ file }: { file: RenderedFile }): JSX.Element {
         <Lede problem={{ ...problem, undo: service?.undo }} isOpen>
           {service === undefined ? null : (
             <a class="btn" href={address(...service.link)}>
-              {t('Open {name}', { name: service.subject })}
+              {t('View {name}', { name: service.subject })}
             </a>
           )}
         </Lede>
@@ -80,19 +80,19 @@ function Well({ file }: { file: RenderedFile }): JSX.Element {
   const { host, state, program, writtenAt, reloadedAt } = file;
   const times = {
     host,
-    program: program ?? t('the service'),
+    program: program ?? t('the application'),
     written: writtenAt === undefined ? '' : moment(writtenAt),
     reloaded: reloadedAt === undefined ? '' : moment(reloadedAt),
   };
   const written =
-    writtenAt === undefined ? t('Never written on {host}.', times) : t('Written on {host} {written}.', times);
+    writtenAt === undefined ? t('Never written on {host}.', times) : t('Last updated on {host} at {written}.', times);
   return (
     <>
       <h1 class="title named">{nameOf(file)}</h1>
       <p class="say">
         {written}
-        {reloadedAt === undefined ? null : ` ${t('{program} has used it since {reloaded}.', times)}`}
-        {state === 'waiting' ? ` ${t('New content is on its way.')}` : null}
+        {reloadedAt === undefined ? null : ` ${t('Reloaded {program} at {reloaded}.', times)}`}
+        {state === 'waiting' ? ` ${t('An update is pending.')}` : null}
       </p>
     </>
   );
@@ -107,7 +107,9 @@ function Content({ file, report }: ContentProps): JSX.Element {
   const { output, outputTruncated, current, onDisk } = report;
   if (output === undefined) {
     return (
-      <p class="part soft">{t('This renderer sends no output. Start it with --publish output to see the content.')}</p>
+      <p class="part soft">
+        {t('This renderer does not publish file contents. Start it with --publish output to see them.')}
+      </p>
     );
   }
   const lines = output.split('\n').length - (output.endsWith('\n') ? 1 : 0);
@@ -119,7 +121,7 @@ function Content({ file, report }: ContentProps): JSX.Element {
           {t('Content')}{' '}
           <small>
             {outputTruncated === true
-              ? t('the first {lines}', { lines: count(lines, '{n} line', '{n} lines') })
+              ? t('first {lines}', { lines: count(lines, '{n} line', '{n} lines') })
               : count(lines, '{n} line', '{n} lines')}
           </small>
         </h2>
@@ -134,9 +136,9 @@ function AgainstDisk({ current, output }: { current: string; output: string }): 
   return (
     <section class="part">
       <h2>
-        {t('New against the disk')} <small>{change === undefined ? null : changeText(change)}</small>
+        {t('Pending changes')} <small>{change === undefined ? null : changeText(change)}</small>
       </h2>
-      <DiffView change={change} label={t('New against the disk')} />
+      <DiffView change={change} label={t('Pending changes')} />
     </section>
   );
 }
@@ -150,16 +152,16 @@ function About({ file }: { file: RenderedFile }): JSX.Element {
   const facts: [string, string | undefined][] = [
     [t('Host'), host],
     [t('File'), path],
-    [t('Resource'), resource],
+    [t('Template resource'), resource],
     [t('Template'), report?.template],
-    [t('Reload'), report?.reload],
-    [t('Reloads'), report === undefined ? undefined : number(report.reloads)],
-    [t('Last check'), momentOf(report?.checkedAt)],
-    [t('Next try'), momentOf(report?.nextRetry)],
+    [t('Reload action'), report?.reload],
+    [t('Reload count'), report === undefined ? undefined : number(report.reloads)],
+    [t('Last checked'), momentOf(report?.checkedAt)],
+    [t('Next retry'), momentOf(report?.nextRetry)],
   ];
   return (
     <section class="part">
-      <h2>{t('Where it comes from')}</h2>
+      <h2>{t('Details')}</h2>
       <dl class="facts">
         {facts.map(([name, value]) =>
           value === undefined || value === '' ? null : <Fact key={name} {...{ name, value }} />,

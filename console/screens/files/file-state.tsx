@@ -7,18 +7,18 @@ import { t } from '../../text/text.ts';
 
 /** `t` finds the texts here by their values. */
 const WORDS: Readonly<Record<string, readonly [Shape, string, string]>> = {
-  failed: ['fail', 'not written', 'bad'],
-  reload: ['fail', 'not loaded', 'bad'],
-  unreadable: ['fail', 'not readable', 'warn'],
-  differs: ['behind', 'file differs', 'warn'],
-  missing: ['behind', 'file missing', 'warn'],
-  waiting: ['wait', 'waiting', ''],
+  failed: ['fail', 'Update failed', 'bad'],
+  reload: ['fail', 'Reload failed', 'bad'],
+  unreadable: ['fail', 'Status unreadable', 'warn'],
+  differs: ['behind', 'Drifted', 'warn'],
+  missing: ['behind', 'Missing', 'warn'],
+  waiting: ['wait', 'Pending', ''],
 };
 
 /** When the file was written, unless there is something worse to tell. */
 export function FileState({ file }: { file: RenderedFile }): JSX.Element {
   const { state, refused, writtenAt } = file;
-  if (state === 'ok') return <span>{writtenAt === undefined ? t('never written') : moment(writtenAt)}</span>;
+  if (state === 'ok') return <span>{writtenAt === undefined ? t('Never written') : moment(writtenAt)}</span>;
   const [shape, word, colour] = WORDS[isLoading(file) ? 'reload' : state]!;
   return (
     <span class={`state ${colour}`} title={refused?.message}>
@@ -37,5 +37,5 @@ export function goesOnWith(file: RenderedFile): string {
   const { state, host, writtenAt } = file;
   if (state !== 'failed' || isLoading(file)) return '';
   if (writtenAt === undefined) return t('The file has never been written.');
-  return t('{host} goes on with the file of {time}.', { host, time: moment(writtenAt) });
+  return t('{host} is still using the version from {time}.', { host, time: moment(writtenAt) });
 }

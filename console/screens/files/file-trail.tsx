@@ -27,8 +27,8 @@ export function FileTrail({ file }: { file: RenderedFile }): JSX.Element | null 
   steps.push({ title, detail: moment(service.since!) });
   const last =
     program === undefined
-      ? t('{file} was refused', { file: nameOf(file) })
-      : t('{program} refused the file', { program });
+      ? t('{file} failed to update', { file: nameOf(file) })
+      : t('{program} rejected the file', { program });
   steps.push({ title: last, detail: moment(since), state: 'bad' });
   return <Trail steps={steps} />;
 }

@@ -73,21 +73,21 @@ function List({ all, open }: ListProps): JSX.Element {
           type="search"
           value={text}
           placeholder={t('File, host or key')}
-          aria-label={t('Find a file')}
+          aria-label={t('Search files')}
           onInput={(event) => {
             wanted.value = event.currentTarget.value;
           }}
         />
       </div>
       {filesMirror.state.value === 'failed' ? (
-        <Wrong what={t('The files could not be read.')} error={filesMirror.error.value} />
+        <Wrong what={t('Failed to load files.')} error={filesMirror.error.value} />
       ) : null}
       {all.length === 0 ? <None /> : null}
-      {all.length > 0 && found.length === 0 ? <p class="part soft">{t('No file matches.')}</p> : null}
+      {all.length > 0 && found.length === 0 ? <p class="part soft">{t('No matching files.')}</p> : null}
       {refused.length === 0 ? null : (
         <section class="part">
           <h2>
-            {t('Not as they should be')} <small>{t('{n} of {all}', { n: refused.length, all: all.length })}</small>
+            {t('Needs attention')} <small>{t('{n} of {all}', { n: refused.length, all: all.length })}</small>
           </h2>
           <Growing
             all={refused}
@@ -187,10 +187,10 @@ function Row({ file, isOpen, place, children }: RowProps): JSX.Element {
 
 function None(): JSX.Element | null {
   if (filesMirror.state.value === 'failed') return null;
-  if (filesMirror.state.value === 'reading') return <p class="part soft">{t('Reading…')}</p>;
+  if (filesMirror.state.value === 'reading') return <p class="part soft">{t('Loading…')}</p>;
   return (
     <div class="part soft">
-      <p>{t('No renderer reports its files. To see them here, start it with --publish:')}</p>
+      <p>{t('No renderers are reporting files. Start a renderer with --publish to see its files here:')}</p>
       <pre class="mono">{`roster confd --watch --publish output \\\n  --endpoints ${location.host}`}</pre>
     </div>
   );

@@ -25,7 +25,7 @@ export function AfterSave({ open }: { open: OpenKey }): JSX.Element | null {
   // Keeps the place of the trail, so that the value does not move when it comes.
   if (change === undefined) return open.pair.value === undefined ? null : <div class="after" />;
   return (
-    <section class="after" aria-label={t('The last change')}>
+    <section class="after" aria-label={t('Latest change')}>
       <Trail steps={stepsOf(change, files, services)} />
       {mayWriteKey(open.key) && open.draft.value === undefined ? (
         <button type="button" class="btn" onClick={() => ask(true)}>
@@ -44,10 +44,10 @@ export function stepsOf(change: Change, files: readonly RenderedFile[], services
     type === 'delete'
       ? who === ''
         ? t('Deleted')
-        : t('{name} deleted it', { name: who })
+        : t('Deleted by {name}', { name: who })
       : who === ''
         ? t('Saved')
-        : t('{name} saved', { name: who });
+        : t('Saved by {name}', { name: who });
   if (time === undefined) return [{ title: saved, detail: t('revision {n}', { n: revision }) }];
   return [{ title: saved, detail: moment(time) }, ...fileSteps(time, files), ...services.map(serviceStep)];
 }
@@ -67,7 +67,7 @@ function fileSteps(since: number, files: readonly RenderedFile[]): Step[] {
   const steps: Step[] = [];
   if (written.length > 0) {
     steps.push({
-      title: t('{file} written', { file: joined(written.map(nameOf)) }),
+      title: t('{file} updated', { file: joined(written.map(nameOf)) }),
       detail: t('{hosts} at {time}', { hosts: hosts(written), time: last(written.map(({ writtenAt }) => writtenAt)) }),
     });
   }
@@ -81,7 +81,7 @@ function fileSteps(since: number, files: readonly RenderedFile[]): Step[] {
   if (failed.length > 0) {
     const [first] = failed;
     steps.push({
-      title: t('{file} not written', { file: joined(failed.map(nameOf)) }),
+      title: t('{file} failed to update', { file: joined(failed.map(nameOf)) }),
       detail: t('{hosts}: {reason}', { hosts: hosts(failed), reason: first!.refused?.message ?? '' }),
       state: 'bad',
     });
@@ -92,6 +92,6 @@ function fileSteps(since: number, files: readonly RenderedFile[]): Step[] {
 function serviceStep({ name, instances }: Service): Step {
   const passing = instances.filter(({ state }) => state === 'up').length;
   const detail = t('{n} of {all}', { n: passing, all: instances.length });
-  if (passing === instances.length && passing > 0) return { title: t('{name} passes', { name }), detail };
-  return { title: t('{name} fails', { name }), detail, state: 'bad' };
+  if (passing === instances.length && passing > 0) return { title: t('{name} is healthy', { name }), detail };
+  return { title: t('{name} is not fully healthy', { name }), detail, state: 'bad' };
 }

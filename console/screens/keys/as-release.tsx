@@ -47,8 +47,10 @@ export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Ele
   if (found.kind === 'canary') {
     return (
       <p class="soft">
-        {t('This changes only the key, because release {n} is in canary.', { n: found.canary.release })}{' '}
-        <a href={address('releases', prefix)}>{t('View the canary')}</a>
+        {t('Release {n} is in canary, so saving updates the key without publishing a release.', {
+          n: found.canary.release,
+        })}{' '}
+        <a href={address('releases', prefix)}>{t('View canary')}</a>
       </p>
     );
   }
@@ -56,15 +58,15 @@ export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Ele
   const n = getNextRelease(found);
   return (
     <label class="as-release">
-      {t('As release {n} of {prefix}', { n, prefix: shown(prefix) })}{' '}
+      {t('Save to {prefix} as', { prefix: shown(prefix) })}{' '}
       <select class="field" value={audience} onChange={(event) => onChange(event.currentTarget.value)}>
-        <option value="everyone">{t('for everyone')}</option>
+        <option value="everyone">{t('Release {n} for all instances', { n })}</option>
         {listSelectors(findSubscribers(found)).map(([label, text]) => (
           <option key={label} value={label}>
-            {t('as a canary on {instances}', { instances: text })}
+            {t('Canary on {instances}', { instances: text })}
           </option>
         ))}
-        <option value="">{t('no, change only this key')}</option>
+        <option value="">{t('Key only (no release)')}</option>
       </select>
     </label>
   );
@@ -80,7 +82,7 @@ function listSelectors(instances: readonly Instance[]): [label: string, text: st
   }
   const groups = [...counts].filter(([, n]) => n > 1 && n < instances.length).sort();
   const all: [string, string][] = [
-    ...groups.map(([label, n]): [string, string] => [label, t('{label}, {n} instances', { label, n })]),
+    ...groups.map(([label, n]): [string, string] => [label, t('{label} ({n} instances)', { label, n })]),
     ...instances.map(({ name }): [string, string] => [`instance=${name}`, name]),
   ];
   return all.slice(0, CHOICES_MAX);
@@ -101,7 +103,7 @@ export async function saveAsRelease(
   }
   const selector = parseSelector(audience);
   if (selector === undefined && audience !== 'everyone') {
-    throw preconditionFailed(t('No instance matches {label}.', { label: audience }));
+    throw preconditionFailed(t('No instances match {label}.', { label: audience }));
   }
   await publishEdits(configuration, new Map([[key, value]]), message, selector);
   if (selector !== undefined) go(address('releases', prefix));

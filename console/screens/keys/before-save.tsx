@@ -31,9 +31,9 @@ export function BeforeSave(props: BeforeSaveProps): JSX.Element {
   const pair = open.pair.value;
   const since = versionAt(open, 0)?.change.time;
   return (
-    <section class="part before" aria-label={t('Before you save')}>
+    <section class="part before" aria-label={t('Review changes')}>
       <h2>
-        {t('Before you save')} {change === undefined ? null : <small>{changeText(change)}</small>}
+        {t('Review changes')} {change === undefined ? null : <small>{changeText(change)}</small>}
       </h2>
       <DiffView change={change} label={t('Changes')} />
       <Follows open={open} />
@@ -52,8 +52,8 @@ export function BeforeSave(props: BeforeSaveProps): JSX.Element {
         <input
           ref={why}
           class="field why"
-          placeholder={t('Why? Others read it in the history')}
-          aria-label={t('Why')}
+          placeholder={t('Reason')}
+          aria-label={t('Reason')}
           maxLength={REASON_MAX}
           required={audience !== ''}
           value={draft.why}
@@ -69,10 +69,10 @@ export function BeforeSave(props: BeforeSaveProps): JSX.Element {
       </form>
       <p class="foot soft">
         {pair === undefined
-          ? t('Creates the key, unless somebody else has done so.')
+          ? t('The key is created only if it does not already exist.')
           : since === undefined
-            ? t('Saves only if the key is still at revision {n}.', { n: pair.modRevision })
-            : t('Saves only if nobody has changed the key since {time}.', { time: clock(since) })}
+            ? t('The value is saved only if the key is still at revision {n}.', { n: pair.modRevision })
+            : t('The value is saved only if the key has not changed since {time}.', { time: clock(since) })}
       </p>
     </section>
   );
@@ -91,8 +91,11 @@ function Follows({ open }: { open: OpenKey }): JSX.Element | null {
   return (
     <p class="then">
       {programs.length === 0
-        ? t('Writes {files}.', { files: joined(written) })
-        : t('Writes {files}, then reloads {programs}.', { files: joined(written), programs: joined(programs) })}
+        ? t('This change updates {files}.', { files: joined(written) })
+        : t('This change updates {files}, then reloads {programs}.', {
+            files: joined(written),
+            programs: joined(programs),
+          })}
     </p>
   );
 }

@@ -36,8 +36,10 @@ export function ChosenKeys(): JSX.Element {
     choice.value = undefined;
   };
   return (
-    <div class="chosen-keys" role="group" aria-label={t('Chosen keys')}>
-      <span role="status">{all.length === 0 ? t('Choose keys and folders') : t('{n} chosen', { n: all.length })}</span>
+    <div class="chosen-keys" role="group" aria-label={t('Selected keys')}>
+      <span role="status">
+        {all.length === 0 ? t('Select keys or prefixes') : t('{n} selected', { n: all.length })}
+      </span>
       <button type="button" class="btn small" disabled={all.length === 0} onClick={() => ask('copy')}>
         {t('Copy or rename…')}
       </button>
@@ -113,7 +115,7 @@ function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
       onClose={onClose}
     >
       {error === undefined && wrong === undefined ? null : (
-        <Wrong what={t('That did not work.')} error={error ?? wrong} />
+        <Wrong what={t('The operation failed.')} error={error ?? wrong} />
       )}
       <p>
         {t('From')} <span class="mono named">{shown(from)}</span>
@@ -131,20 +133,16 @@ function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
       </label>
       {replaced.length === 0 ? null : (
         <p class="warn">
-          {count(
-            replaced.length,
-            '{n} key is there already and gets the new value:',
-            '{n} keys are there already and get the new value:',
-          )}{' '}
+          {count(replaced.length, '{n} existing key will be overwritten:', '{n} existing keys will be overwritten:')}{' '}
           <span class="mono named">{namesOf(replaced.map((move) => move.to))}</span>
         </p>
       )}
       <label class="tick">
         <input type="checkbox" name="rename" />
-        {t('Rename: delete the old keys')}
+        {t('Rename (delete the original keys)')}
       </label>
       <label>
-        {t('Why?')}
+        {t('Reason')}
         <input class="field" name="why" maxLength={WHY_MAX} />
       </label>
     </FormDialog>
@@ -179,7 +177,7 @@ function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
       }}
       onClose={onClose}
     >
-      {error === undefined ? null : <Wrong what={t('That did not work.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('The operation failed.')} error={error} />}
       {pairs === undefined ? null : <p class="mono named">{namesOf(pairs.map(({ key }) => key))}</p>}
       {folder === undefined ? null : (
         <label>
@@ -188,7 +186,7 @@ function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
         </label>
       )}
       <label>
-        {t('Why?')}
+        {t('Reason')}
         <input class="field" name="why" maxLength={WHY_MAX} />
       </label>
     </FormDialog>

@@ -48,7 +48,7 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
     others.push({
       title: placed(own, then.title),
       pair: then.pair,
-      action: t('Go back to this…'),
+      action: t('Restore this version…'),
       act: mayWriteKey(open.key) ? back : undefined,
     });
   }
@@ -88,7 +88,7 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
       <h2>
         {t('Compare')}{' '}
         {table === undefined || others.length === 0 ? null : (
-          <small>{t('{n} of {all} settings differ', { n: table.rows.length, all: table.count })}</small>
+          <small>{t('Differences in {n} of {all} settings', { n: table.rows.length, all: table.count })}</small>
         )}
       </h2>
       {table !== undefined ? (
@@ -152,7 +152,7 @@ export function goBack(open: OpenKey, { title, pair }: Past, format: Format): vo
     text: toEditor(value, common),
     format: common,
     base: open.pair.value,
-    why: t('Back to {time}', { time: title }),
+    why: t('Restore the version from {time}', { time: title }),
   });
   go(address('keys', open.key));
 }
@@ -163,7 +163,7 @@ function copyTo({ key, own }: Sibling, base: Pair | undefined, { value }: Pair, 
     text: toEditor(value, common),
     format: common,
     base,
-    why: own === '' ? '' : t('As in {place}', { place: own }),
+    why: own === '' ? '' : t('Copied from {place}', { place: own }),
   });
   go(address('keys', key));
 }
@@ -172,7 +172,7 @@ function PickTime(props: { open: OpenKey; title: string | undefined; onPick: (pa
   const { open, title, onPick } = props;
   const versions = open.versions.value.filter(({ pair }, i) => i > 0 && pair !== undefined);
   return (
-    <Menu title={title ?? t('another time')} look="pick" kind="picker">
+    <Menu title={title ?? t('Select a version')} look="pick" kind="picker">
       {versions.map((version) => {
         const past = pastOf(version);
         return (
@@ -198,10 +198,10 @@ interface PickKeyProps {
 
 function PickKey({ own, siblings, title, onPick }: PickKeyProps): JSX.Element {
   return (
-    <Menu title={title ?? t('another key')} look="pick" kind="picker">
+    <Menu title={title ?? t('Select a key')} look="pick" kind="picker">
       {siblings.map((sibling) => (
         <button key={sibling.key} type="button" onClick={() => onPick(sibling)}>
-          {sibling.folder} {sibling.exists ? null : <small>{t('does not have this key')}</small>}
+          {sibling.folder} {sibling.exists ? null : <small>{t('key not found')}</small>}
         </button>
       ))}
       <form
@@ -214,7 +214,7 @@ function PickKey({ own, siblings, title, onPick }: PickKeyProps): JSX.Element {
         }}
       >
         <label>
-          {t('Another key')}
+          {t('Other key')}
           <input class="field mono" name="key" defaultValue={shown(own)} />
         </label>
         <button type="submit" class="btn">
@@ -277,7 +277,7 @@ function Table({ table, own, others, heads }: OthersProps & { table: SettingTabl
 function Cell({ text, own }: { text: string | undefined; own?: { text: string | undefined } }): JSX.Element {
   if (own !== undefined && own.text === text) return <td class="soft">{t('same')}</td>;
   const kind = own === undefined ? 'mono' : 'mono dif';
-  return text === undefined ? <td class={`${kind} soft`}>{t('none')}</td> : <td class={kind}>{text}</td>;
+  return text === undefined ? <td class={`${kind} soft`}>{t('not set')}</td> : <td class={kind}>{text}</td>;
 }
 
 function Act({ other }: { other: Other }): JSX.Element | null {

@@ -30,37 +30,39 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
         <b>
           {pair === undefined
             ? t('The key was deleted while you were editing it.')
-            : t('The key changed at revision {n} while you were editing it.', { n: pair.modRevision })}
+            : t('The key was modified at revision {n} while you were editing it.', { n: pair.modRevision })}
         </b>
       </div>
       <div class="sides">
         <div>
           <h3 class="cap">
-            {t('Their change')} <span class="soft">{other === undefined ? '' : changeText(other)}</span>
+            {t('Their changes')} <span class="soft">{other === undefined ? '' : changeText(other)}</span>
           </h3>
-          <DiffView change={other} label={t('Their change')} />
+          <DiffView change={other} label={t('Their changes')} />
         </div>
         <div>
           <h3 class="cap">
-            {t('Your change')} <span class="soft">{own === undefined ? '' : changeText(own)}</span>
+            {t('Your changes')} <span class="soft">{own === undefined ? '' : changeText(own)}</span>
           </h3>
-          <DiffView change={own} label={t('Your change')} />
+          <DiffView change={own} label={t('Your changes')} />
         </div>
       </div>
       <div class="cap foot">
         <p class="soft">
-          {merged === undefined ? t('Both change the same lines.') : t('The changes concern different lines.')}
+          {merged === undefined
+            ? t('The changes overlap and cannot be merged automatically.')
+            : t('The changes do not overlap and can be merged.')}
         </p>
         <div class="acts">
           <button type="button" class="btn" onClick={() => open.setDraft(undefined)}>
-            {t('Take theirs')}
+            {t('Use theirs')}
           </button>
           <button type="button" class={merged === undefined ? 'btn main' : 'btn'} onClick={() => resolve(draft.text)}>
             {t('Keep mine')}
           </button>
           {merged === undefined ? null : (
             <button type="button" class="btn main" onClick={() => resolve(merged)}>
-              {t('Merge both')}
+              {t('Merge')}
             </button>
           )}
         </div>

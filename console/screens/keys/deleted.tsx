@@ -30,7 +30,7 @@ export function DeletedKeys({ chosen }: { chosen: Bytes | undefined }): JSX.Elem
       isCurrent = false;
     };
   }, []);
-  if (error !== undefined) return <Wrong what={t('The deleted keys could not be read.')} error={error} />;
+  if (error !== undefined) return <Wrong what={t('Failed to load deleted keys.')} error={error} />;
   const byPeople = (deleted ?? []).filter(({ byProgram }) => !byProgram);
   const others = (deleted ?? []).filter(({ byProgram }) => byProgram);
   return (
@@ -39,8 +39,8 @@ export function DeletedKeys({ chosen }: { chosen: Bytes | undefined }): JSX.Elem
         {deleted === undefined
           ? t('Searching…')
           : byPeople.length === 0
-            ? t('People have deleted no key lately.')
-            : t('Deleted by people, the latest first:')}
+            ? t('No keys were deleted by users recently.')
+            : t('Deleted by users, newest first:')}
       </p>
       {[...byPeople, ...(all ? others : [])].slice(0, SHOWN_MAX).map((change) => (
         <a
@@ -61,7 +61,7 @@ export function DeletedKeys({ chosen }: { chosen: Bytes | undefined }): JSX.Elem
       ))}
       {all || others.length === 0 ? null : (
         <button type="button" class="link state" onClick={() => showAll(true)}>
-          {count(others.length, '{n} more by programs', '{n} more by programs')}
+          {count(others.length, 'Show {n} automated deletion', 'Show {n} automated deletions')}
         </button>
       )}
     </div>

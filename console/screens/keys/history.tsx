@@ -28,7 +28,7 @@ export function History({ open, shown }: { open: OpenKey; shown: number }): JSX.
             <a href={keyAddress(open.key)} aria-current={isDraft ? 'true' : undefined}>
               <span class="who">
                 <b>{t('Draft')}</b>
-                <time>{t('not saved')}</time>
+                <time>{t('Unsaved')}</time>
               </span>
               <What before={draft.base?.value} after={fromEditor(draft.text, draft.format as Format)} />
             </a>
@@ -47,10 +47,10 @@ export function History({ open, shown }: { open: OpenKey; shown: number }): JSX.
       </ol>
       {end === 'more' ? (
         <button type="button" class="link" onClick={() => void open.readOlder()}>
-          {t('Show older')}
+          {t('Show older versions')}
         </button>
       ) : end === 'compacted' ? (
-        <p class="soft">{t('Older revisions were compacted.')}</p>
+        <p class="soft">{t('Older revisions have been compacted.')}</p>
       ) : null}
     </>
   );
@@ -94,7 +94,7 @@ function What(props: { before: Bytes | undefined; after: Bytes | undefined; isDe
     () => ((before ?? '').length + (after ?? '').length > COMPARED_MAX ? undefined : compareValues(before, after)),
     [before, after],
   );
-  if (isDeleted) return <p>{t('deleted')}</p>;
+  if (isDeleted) return <p>{t('Deleted')}</p>;
   if (difference === undefined || after === undefined) return null;
   if (difference.kind === 'setting') {
     return (
@@ -104,7 +104,7 @@ function What(props: { before: Bytes | undefined; after: Bytes | undefined; isDe
       </p>
     );
   }
-  if (difference.kind === 'lines') return <p>{count(difference.lines, '{n} line changes', '{n} lines change')}</p>;
-  if (difference.kind === 'new') return <p>{t('created')}</p>;
-  return difference.kind === 'same' ? <p>{t('same value')}</p> : null;
+  if (difference.kind === 'lines') return <p>{count(difference.lines, '{n} line changed', '{n} lines changed')}</p>;
+  if (difference.kind === 'new') return <p>{t('Created')}</p>;
+  return difference.kind === 'same' ? <p>{t('Value unchanged')}</p> : null;
 }

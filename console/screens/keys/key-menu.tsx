@@ -29,7 +29,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
   const remove = async () => {
     try {
       const result = await deleteKey(open.key, modRevision);
-      setError(result.ok ? undefined : new Error(t('It has changed in the meantime.')));
+      setError(result.ok ? undefined : new Error(t('The key has been modified since you opened it.')));
       if (result.ok) open.setDraft(undefined);
     } catch (reason) {
       setError(reason);
@@ -46,7 +46,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
           </button>
         ) : null}
       </Menu>
-      {error === undefined ? null : <Wrong what={t('The key was not deleted.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('Failed to delete the key.')} error={error} />}
       {asking ? (
         <Confirm
           title={t('Delete this key?')}
@@ -56,7 +56,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
           onClose={() => setAsking(false)}
         >
           <p class="mono named">{shown(open.key)}</p>
-          <p class="soft named">{t('It can be restored until its history is compacted.')}</p>
+          <p class="soft named">{t('You can restore the key until its history is compacted.')}</p>
         </Confirm>
       ) : null}
     </>
@@ -68,11 +68,11 @@ function Facts({ pair, change }: { pair: Pair; change: Change | undefined }): JS
   const facts: [string, string][] = [
     ...(author === ''
       ? []
-      : [[t('By'), claimed ? t('{name} (unverified)', { name: author }) : author] satisfies [string, string]]),
-    ...(time === undefined ? [] : [[t('Changed'), when(time)] satisfies [string, string]]),
+      : [[t('Author'), claimed ? t('{name} (unverified)', { name: author }) : author] satisfies [string, string]]),
+    ...(time === undefined ? [] : [[t('Modified'), when(time)] satisfies [string, string]]),
     [t('Revision'), number(pair.modRevision)],
     [t('Version'), number(pair.version)],
-    [t('Created at'), number(pair.createRevision)],
+    [t('Created at revision'), number(pair.createRevision)],
     [t('Size'), size(pair.value.length)],
     ...(pair.lease === '0' ? [] : [[t('Lease'), BigInt(pair.lease).toString(16)] satisfies [string, string]]),
   ];

@@ -24,7 +24,7 @@ export function KeyPane({ name }: { name: Bytes }): JSX.Element {
     <>
       <section class="pane value" aria-label={t('Key')}>
         <Top open={open} revision={revision} />
-        {state === 'failed' ? <Wrong what={t('The key could not be read.')} error={open.error.value} /> : null}
+        {state === 'failed' ? <Wrong what={t('Failed to load the key.')} error={open.error.value} /> : null}
         {state !== 'ready' ? null : revision > 0 ? (
           <OldVersion open={open} revision={revision} />
         ) : (

@@ -53,7 +53,7 @@ export function Screen(): JSX.Element {
 function Nothing(): JSX.Element {
   return (
     <section class="pane empty">
-      <p>{t('Choose a key to see its value and its history.')}</p>
+      <p>{t('Select a key to view its value and history.')}</p>
     </section>
   );
 }
@@ -75,11 +75,11 @@ function View(): JSX.Element {
     <Menu title={t('View')} look="pick" kind="picker">
       {writable.value.length > 0 && moment.value === '' ? (
         <button type="button" onClick={startChoosing}>
-          {t('Copy, rename or delete keys…')}
+          {t('Select keys…')}
         </button>
       ) : null}
       <a href={address('keys', undefined, { list: 'deleted' })}>{t('Deleted keys')}</a>
-      <TimeField label={t('All keys as of')} onTime={show} />
+      <TimeField label={t('Browse keys as of')} onTime={show} />
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -88,11 +88,11 @@ function View(): JSX.Element {
         }}
       >
         <label>
-          {t('Split at')}
+          {t('Key separator')}
           <input class="field mono" name="separator" defaultValue={separator.value} required />
         </label>
         <button type="submit" class="btn">
-          {t('Show')}
+          {t('Apply')}
         </button>
       </form>
     </Menu>
@@ -108,9 +108,9 @@ function Shown(): JSX.Element | null {
   return (
     <div class="options">
       <b>{showsDeleted.value ? t('Deleted keys') : at}</b>
-      <a href={address('keys', route.value.chosen)}>{t('Back to now')}</a>
+      <a href={address('keys', route.value.chosen)}>{t('Back to latest')}</a>
       {momentError.value === undefined ? null : (
-        <Wrong what={t('The keys of that time could not be read.')} error={momentError.value} />
+        <Wrong what={t('Failed to load the keys for that time.')} error={momentError.value} />
       )}
     </div>
   );
@@ -147,7 +147,7 @@ function NewKey({ beside }: { beside: Bytes | undefined }): JSX.Element {
         name="name"
         defaultValue={folder}
         placeholder="/config/name"
-        aria-label={t('Name of the new key')}
+        aria-label={t('New key name')}
         // The button that had the focus is gone.
         ref={(field) => field?.focus()}
       />

@@ -45,7 +45,7 @@ function notesOf(
     const isFirst = writer !== last;
     last = writer;
     const version = life[isDraft ? writer - 1 : writer];
-    if (version === undefined) return { text: isFirst ? t('not saved') : '', kind: 'mine' };
+    if (version === undefined) return { text: isFirst ? t('Unsaved') : '', kind: 'mine' };
     const { author, time } = version.change;
     const words = [personOf(author), time === undefined ? '' : day(time)].filter((word) => word !== '');
     return { text: isFirst ? words.join(', ') : '', kind: version === versions[0] && life.length > 1 ? 'new' : 'old' };

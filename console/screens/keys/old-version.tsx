@@ -42,9 +42,9 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
   const [value, now] = [pair?.value ?? '', current?.value ?? ''];
   const common = commonFormat(formatOf(open.key, value), value, now);
   const change = useDifference(toEditor(value, common), toEditor(now, common));
-  if (error !== undefined) return <Wrong what={t('This revision could not be read.')} error={error} />;
+  if (error !== undefined) return <Wrong what={t('Failed to load this revision.')} error={error} />;
   if (pair === undefined) {
-    if (!isKnown && read?.revision !== at) return <p class="empty">{t('Reading…')}</p>;
+    if (!isKnown && read?.revision !== at) return <p class="empty">{t('Loading…')}</p>;
     return <p class="empty">{t('The key did not exist at revision {n}.', { n: revision })}</p>;
   }
   const format = formatOf(open.key, value);
@@ -55,25 +55,25 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
     <>
       <p class="then">
         {known === undefined || known.author === ''
-          ? t('As of {time}.', { time: title })
-          : t('As {name} saved it: {time}.', { name: personOf(known.author), time: title })}{' '}
-        <a href={address('keys', open.key)}>{t('Back to now')}</a>
+          ? t('Version from {time}.', { time: title })
+          : t('Version from {time}, saved by {name}.', { name: personOf(known.author), time: title })}{' '}
+        <a href={address('keys', open.key)}>{t('Back to latest')}</a>
       </p>
       <div class="edit-pane old">
-        <Editor text={toEditor(value, format)} format={format} label={t('Earlier value')} readOnly onSave={back} />
+        <Editor text={toEditor(value, format)} format={format} label={t('Previous value')} readOnly onSave={back} />
       </div>
-      <section class="part before" aria-label={t('Changes since then')}>
+      <section class="part before" aria-label={t('Changes since this version')}>
         <h2>
-          {current === undefined ? t('Deleted since then') : t('Changes since then')}{' '}
+          {current === undefined ? t('This key has since been deleted') : t('Changes since this version')}{' '}
           {change === undefined || current === undefined ? null : <small>{changeText(change)}</small>}
         </h2>
-        {current === undefined ? null : <DiffView change={change} label={t('Changes since then')} />}
+        {current === undefined ? null : <DiffView change={change} label={t('Changes since this version')} />}
         {mayWriteKey(open.key) ? (
           <div class="acts">
             <button type="button" class="btn main" onClick={back}>
-              {current === undefined ? t('Restore…') : t('Go back to this…')}
+              {current === undefined ? t('Restore…') : t('Restore this version…')}
             </button>
-            <span class="soft">{t('The changes are shown before they are saved.')}</span>
+            <span class="soft">{t('You can review the changes before saving.')}</span>
           </div>
         ) : null}
       </section>

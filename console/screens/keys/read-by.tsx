@@ -11,7 +11,7 @@ export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {
   if (files.length + services.length === 0) return null;
   return (
     <section class="part">
-      <h2>{t('Read by')}</h2>
+      <h2>{t('Used by')}</h2>
       <ul class="uses slim">
         {files.map((file) => (
           <li key={file.id}>

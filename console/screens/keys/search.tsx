@@ -39,7 +39,7 @@ export function SearchField(): JSX.Element {
       class="field"
       type="search"
       value={query.value}
-      placeholder={below.value === '' ? t('Keys or values') : t('Find in {folder}', { folder: below.value })}
+      placeholder={below.value === '' ? t('Search keys and values') : t('Search in {folder}', { folder: below.value })}
       aria-label={t('Search keys and values')}
       onInput={(event) => {
         query.value = event.currentTarget.value;
@@ -98,15 +98,15 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
         <input
           class="field mono"
           value={prefix}
-          placeholder={t('below')}
-          aria-label={t('Only keys that begin with')}
+          placeholder={t('Prefix')}
+          aria-label={t('Limit the search to a prefix')}
           onChange={(event) => {
             below.value = event.currentTarget.value;
           }}
         />
       </div>
       <div class="found" ref={scroller} role="group" aria-label={t('Matches')} onKeyDown={moveInList}>
-        {error === undefined ? null : <Wrong what={t('The search failed.')} error={error} />}
+        {error === undefined ? null : <Wrong what={t('Search failed.')} error={error} />}
         <Rows
           scroller={scroller}
           count={found.length}
@@ -142,7 +142,7 @@ async function run(signal: AbortSignal): Promise<void> {
     }
     const n = results.value.found.length;
     const state = more
-      ? t('The first {n} matches', { n })
+      ? t('Showing the first {n} matches', { n })
       : t('{matches} in {keys}', {
           matches: count(n, '{n} match', '{n} matches'),
           keys: count(searched, '{n} key', '{n} keys'),

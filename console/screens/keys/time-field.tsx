@@ -43,7 +43,7 @@ export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
         />
       </label>
       <button type="submit" class="btn">
-        {t('Show')}
+        {t('Apply')}
       </button>
       {error === undefined ? null : (
         <p class="bad" role="alert">

@@ -154,7 +154,7 @@ function TreeRow({ row, index, active, chosen, onClick }: TreeRowProps): JSX.Ele
     >
       {choice.value !== undefined && 'child' in row ? <i class={isMarked ? 'box on' : 'box'} /> : null}
       {row.kind === 'group' || row.kind === 'key' ? <Cut name={shown(row.name)} /> : <span>{textOf(row)}</span>}
-      {hasDraft(row) ? <span class="draft" role="img" aria-label={t('not saved')} title={t('not saved')} /> : null}
+      {hasDraft(row) ? <span class="draft" role="img" aria-label={t('Unsaved')} title={t('Unsaved')} /> : null}
       {isGroup && row.child.keys! >= 0 ? <small>{number(row.child.keys!)}</small> : null}
     </div>
   );
@@ -167,11 +167,11 @@ function hasDraft(row: Row): boolean {
 }
 
 function textOf(row: Row): string {
-  if (row.kind === 'busy' || row.kind === 'more') return t('Reading…');
-  if (row.kind === 'find') return t('Find in {folder}…', { folder: shown(row.level) });
+  if (row.kind === 'busy' || row.kind === 'more') return t('Loading…');
+  if (row.kind === 'find') return t('Search in {folder}…', { folder: shown(row.level) });
   if (row.kind === 'empty') {
-    if (row.depth > 1) return t('Nothing here any more');
-    return readable.value.length === 0 ? t('You may not read any keys') : t('No keys yet');
+    if (row.depth > 1) return t('No keys under this prefix');
+    return readable.value.length === 0 ? t('You do not have read access to any keys') : t('No keys yet');
   }
-  return t('Could not be read: {reason}', { reason: 'error' in row ? (row.error as Error).message : '' });
+  return t('Failed to load: {reason}', { reason: 'error' in row ? (row.error as Error).message : '' });
 }

@@ -24,7 +24,7 @@ export function ValueFacts({ text, format, problem, isFixed, isUnchanged, onPick
       {problem === undefined ? null : (
         <span class="state warn" title={problem}>
           <Icon shape="fail" />
-          <span class="clip">{t('not valid: {reason}', { reason: problem })}</span>
+          <span class="clip">{t('Invalid: {reason}', { reason: problem })}</span>
         </span>
       )}
       {isFixed ? (
@@ -44,7 +44,11 @@ export function ValueFacts({ text, format, problem, isFixed, isUnchanged, onPick
         </select>
       )}
       <span>{ends}</span>
-      {isUnchanged ? <span>{t('Save appears with your first change.')}</span> : null}
+      {isUnchanged ? (
+        <button type="button" class="btn small" disabled>
+          {t('Save')}
+        </button>
+      ) : null}
     </div>
   );
 }
@@ -57,6 +61,6 @@ function endsOf(text: string): string {
   return [
     count(lines, '{n} line', '{n} lines'),
     ...(kind === '' ? [] : [kind]),
-    ...(text === '' ? [] : [text.endsWith('\n') ? t('ends with a new line') : t('without a new line at the end')]),
+    ...(text === '' ? [] : [text.endsWith('\n') ? t('trailing newline') : t('no trailing newline')]),
   ].join(t(', '));
 }

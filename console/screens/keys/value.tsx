@@ -91,7 +91,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         isUnchanged={mayWriteKey(open.key) && !changed}
         onPick={pick}
       />
-      {error === undefined ? null : <Wrong what={t('The key was not saved.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('Failed to save the key.')} error={error} />}
       {conflict ? (
         <Conflict open={open} draft={draft} pair={pair} format={format} />
       ) : changed && stored !== undefined ? (
@@ -111,7 +111,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
       )}
       {asking ? (
         <Confirm
-          title={t('Save text that is not valid {format}?', { format: format.toUpperCase() })}
+          title={t('Save invalid {format}?', { format: format.toUpperCase() })}
           button={t('Save anyway')}
           commands={() => saveCommands(open.key, fromEditor(text, format) ?? '', pair?.modRevision ?? 0)}
           onConfirm={() => void save()}

@@ -53,12 +53,12 @@ export function Screen(): JSX.Element {
     <main id="main" class={chosen === undefined ? 'split leases' : 'split leases chosen'}>
       <section class="master" aria-label={t('Leases')}>
         <Lede />
-        {failure.value === undefined ? null : <Wrong what={t('The leases could not be read.')} error={failure.value} />}
+        {failure.value === undefined ? null : <Wrong what={t('Failed to load leases.')} error={failure.value} />}
         <List chosen={chosen} />
       </section>
       {chosen === undefined ? (
         <section class="pane empty">
-          {ids.value?.length === 0 ? null : <p>{t('Choose a lease to see its keys.')}</p>}
+          {ids.value?.length === 0 ? null : <p>{t('Select a lease to view its keys.')}</p>}
         </section>
       ) : (
         <LeasePane key={chosen} name={chosen} lease={lease} />
@@ -80,27 +80,27 @@ function Lede(): JSX.Element {
         {all === undefined ? (
           t('Leases')
         ) : all.length === 0 ? (
-          t('There are no leases.')
+          t('No leases')
         ) : first === undefined ? (
           all.length > read.length ? (
-            count(all.length, '{n} lease.', '{n} leases.')
+            count(all.length, '{n} lease', '{n} leases')
           ) : (
-            t('{leases} keep {keys}.', {
+            t('{leases}, {keys}', {
               leases: count(all.length, '{n} lease', '{n} leases'),
-              keys: count(keys, '{n} key', '{n} keys'),
+              keys: count(keys, '{n} attached key', '{n} attached keys'),
             })
           )
         ) : (
           <em class="warn">
-            {t('{name} is deleted in {time}, unless its lease is renewed.', {
+            {t('{name} expires in {time} unless its lease is renewed.', {
               name: shown(first.keys[0]!),
               time: leftText(Math.max(0, first.left)),
             })}
           </em>
         )}
       </h1>
-      {all?.length === 0 ? <p>{t('A lease lets keys expire when their owner does not renew it.')}</p> : null}
-      {low.length > 1 ? <p>{t('{n} leases are not renewed as they should be.', { n: low.length })}</p> : null}
+      {all?.length === 0 ? <p>{t('Keys attached to a lease are deleted when the lease expires.')}</p> : null}
+      {low.length > 1 ? <p>{t('{n} leases are overdue for renewal.', { n: low.length })}</p> : null}
     </div>
   );
 }
@@ -126,7 +126,7 @@ function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
           <tr>
             <th>{t('First key')}</th>
             <th class="n">{t('Keys')}</th>
-            <th class="n granted">{t('Granted')}</th>
+            <th class="n granted">{t('TTL')}</th>
             <th class="n">{t('Time left')}</th>
           </tr>
         </thead>
@@ -137,7 +137,9 @@ function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
         </tbody>
       </table>
       {all.length > SHOWN_MAX ? (
-        <p class="empty">{t('The first {n} are shown. A key names its lease.', { n: SHOWN_MAX })}</p>
+        <p class="empty">
+          {t('Showing the first {n} leases. To find the lease of a specific key, open the key.', { n: SHOWN_MAX })}
+        </p>
       ) : null}
     </>
   );
@@ -184,9 +186,11 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
         </a>
         <h1 class="mono">{name}</h1>
         {lease === undefined ? (
-          <p class="lead">{t('This lease does not exist any more.')}</p>
+          <p class="lead">{t('This lease has expired or been revoked.')}</p>
         ) : (
-          <p class="lead">{count(keys.length, '{n} key expires with it.', '{n} keys expire with it.')}</p>
+          <p class="lead">
+            {count(keys.length, '{n} key is attached to this lease.', '{n} keys are attached to this lease.')}
+          </p>
         )}
         {lease !== undefined && keys.every(mayWriteKey) ? (
           <div class="acts">
@@ -196,7 +200,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
           </div>
         ) : null}
       </div>
-      {error === undefined ? null : <Wrong what={t('The lease was not revoked.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('Failed to revoke the lease.')} error={error} />}
       {queue === undefined ? null : <Queue prefix={queue} own={name} />}
       {keys.length === 0 ? null : (
         <div class="block">
@@ -239,7 +243,7 @@ function Queue({ prefix, own }: { prefix: Bytes; own: string }): JSX.Element {
   return (
     <div class="block">
       <h2>
-        {t('Queue')} <small class="mono">{shown(prefix.slice(0, -1))}</small>
+        {t('Lock queue')} <small class="mono">{shown(prefix.slice(0, -1))}</small>
       </h2>
       <ol class="queue">
         {pairs.map(({ key, lease }, i) => (
@@ -251,7 +255,7 @@ function Queue({ prefix, own }: { prefix: Bytes; own: string }): JSX.Element {
             >
               {leaseName(lease)}
             </a>
-            <span class={i === 0 ? '' : 'soft'}>{i === 0 ? t('holds it') : t('waits')}</span>
+            <span class={i === 0 ? '' : 'soft'}>{i === 0 ? t('Holder') : t('Waiting')}</span>
           </li>
         ))}
       </ol>

@@ -17,19 +17,19 @@ export function Page(): JSX.Element {
         <Icon shape="back" />
         {t('Overview')}
       </a>
-      <section aria-label={t('Recent changes')} {...hold}>
+      <section aria-label={t('All changes')} {...hold}>
         <div class="top">
-          <h1>{t('Recent changes')}</h1>
+          <h1>{t('All changes')}</h1>
           {newer === 0 ? null : (
             <button type="button" class="link" onClick={show}>
-              {count(newer, 'Show {n} newer', 'Show {n} newer')}
+              {count(newer, 'Show {n} new change', 'Show {n} new changes')}
             </button>
           )}
         </div>
         {shown.length === 0 && changesState.value !== 'reading' ? (
           <p class="soft">
             {changesState.value === 'failed'
-              ? t('You may not read all keys.')
+              ? t('Viewing changes requires read access to all keys.')
               : t('Changes appear here as they happen.')}
           </p>
         ) : (
@@ -46,9 +46,9 @@ function List({ changes: all }: { changes: readonly Change[] }): JSX.Element {
       <thead>
         <tr>
           <th>{t('Time')}</th>
-          <th>{t('Who')}</th>
+          <th>{t('Author')}</th>
           <th>{t('Key')}</th>
-          <th>{t('Why')}</th>
+          <th>{t('Reason')}</th>
           <th class="n">{t('Revision')}</th>
         </tr>
       </thead>

@@ -12,7 +12,7 @@ export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX
   if (hosts.length === 0) {
     return (
       <p class="soft">
-        {t('No renderer reports its files.')} <a href={address('files')}>{t('How to see them')}</a>
+        {t('No renderers are reporting files.')} <a href={address('files')}>{t('Enable reporting')}</a>
       </p>
     );
   }
@@ -63,7 +63,7 @@ function Host({ row: { host, files, rows, height }, gap }: { row: HostRow; gap: 
 function Loaded({ files }: { files: readonly RenderedFile[] }): JSX.Element | null {
   const old = files.find(({ state, writtenAt }) => state === 'failed' && writtenAt !== undefined);
   if (old !== undefined)
-    return <span class="warn">{t('runs the file of {time}', { time: moment(old.writtenAt!) })}</span>;
+    return <span class="warn">{t('Stale: last updated {time}', { time: moment(old.writtenAt!) })}</span>;
   const times = files.flatMap(({ reloadedAt }) => reloadedAt ?? []);
   return times.length === 0 ? null : (
     <span class="soft">{t('reloaded {time}', { time: moment(Math.max(...times)) })}</span>
@@ -71,10 +71,10 @@ function Loaded({ files }: { files: readonly RenderedFile[] }): JSX.Element | nu
 }
 
 const STATES = {
-  failed: 'not written',
-  differs: 'changed on the host',
-  missing: 'missing',
-  unreadable: 'not readable',
+  failed: 'Update failed',
+  differs: 'Drifted',
+  missing: 'Missing',
+  unreadable: 'Status unreadable',
 } as const;
 
 function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
@@ -95,7 +95,7 @@ function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
       ) : (
         <span class={`state ${problem.level}`}>
           <Icon shape="fail" />
-          {refused?.step === 'reload' ? t('not loaded') : t(STATES[state])}
+          {refused?.step === 'reload' ? t('Reload failed') : t(STATES[state])}
         </span>
       )}
       <i class="to" />

@@ -40,19 +40,19 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
   const leads = members.find(({ role }) => role === 'leader')?.id === session.value?.memberId;
   return (
     <div class="block changes">
-      {error === undefined ? null : <Wrong what={t('The members were not changed.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('Failed to change the cluster membership.')} error={error} />}
       <ul>
         {members.map((member) => (
           <li key={member.id}>
             <span class="clip">{member.name || member.id}</span>
             {member.role === 'learner' ? (
               <button type="button" class="link" onClick={() => ask({ change: 'promote', member })}>
-                {t('Let it vote…')}
+                {t('Promote to voter…')}
               </button>
             ) : null}
             {member.role === 'follower' && leads ? (
               <button type="button" class="link" onClick={() => ask({ change: 'lead', member })}>
-                {t('Make it the leader…')}
+                {t('Transfer leadership…')}
               </button>
             ) : null}
             <button type="button" class="link" onClick={() => ask({ change: 'remove', member })}>
@@ -78,11 +78,13 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
           aria-label={t('Peer URL of the new member')}
         />
         <button type="submit" class="btn">
-          {t('Add a learner')}
+          {t('Add learner')}
         </button>
         <CopyAs filled commands={(form) => callCommands(addition(form.get('url') as string))} />
       </form>
-      <p class="soft">{t('Then start it with --initial-cluster-state existing. It votes once you let it.')}</p>
+      <p class="soft">
+        {t('After adding a learner, start it with --initial-cluster-state existing, then promote it to a voter.')}
+      </p>
       {asked === undefined ? null : (
         <Question
           {...asked}
@@ -106,21 +108,31 @@ function Question({ change, member, onConfirm, onClose }: QuestionProps): JSX.El
   const common = { commands: () => callCommands(CALLS[change](member.id)), onConfirm, onClose };
   if (change === 'promote') {
     return (
-      <Confirm {...common} harmless title={t('Let {name} vote?', { name })} button={t('Let it vote')}>
-        <p class="soft named">{t('From then on, a majority of the members includes it.')}</p>
+      <Confirm
+        {...common}
+        harmless
+        title={t('Promote {name} to a voting member?', { name })}
+        button={t('Promote to voter')}
+      >
+        <p class="soft named">{t('The member will count toward quorum.')}</p>
       </Confirm>
     );
   }
   if (change === 'lead') {
     return (
-      <Confirm {...common} harmless title={t('Make {name} the leader?', { name })} button={t('Make it the leader')}>
-        <p class="soft named">{t('Writes wait for a moment until it leads.')}</p>
+      <Confirm
+        {...common}
+        harmless
+        title={t('Transfer leadership to {name}?', { name })}
+        button={t('Transfer leadership')}
+      >
+        <p class="soft named">{t('Writes pause briefly during the transfer.')}</p>
       </Confirm>
     );
   }
   return (
     <Confirm {...common} title={t('Remove {name}?', { name })} button={t('Remove')} typed={name}>
-      <p class="soft named">{t('It stops, and its data directory can never be used again.')}</p>
+      <p class="soft named">{t('The member will shut down, and its data directory cannot be reused.')}</p>
     </Confirm>
   );
 }

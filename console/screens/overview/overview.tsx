@@ -45,7 +45,7 @@ function Overview(): JSX.Element {
     return (
       <main id="main">
         {clusterError.value === undefined ? null : (
-          <Wrong what={t('The state of the cluster could not be read.')} error={clusterError.value} />
+          <Wrong what={t('Failed to load the cluster status.')} error={clusterError.value} />
         )}
       </main>
     );
@@ -61,7 +61,7 @@ function Overview(): JSX.Element {
 
 function Well(): JSX.Element {
   return (
-    <section class="lede" aria-label={t('State')}>
+    <section class="lede" aria-label={t('Status')}>
       <h1>{wellText()}</h1>
     </section>
   );

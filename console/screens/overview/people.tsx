@@ -33,10 +33,10 @@ export function People(): JSX.Element {
   return (
     <aside class="people" aria-labelledby="people" {...hold}>
       <div class="top">
-        <h2 id="people">{t('Changed by people')}</h2>
+        <h2 id="people">{t('Recent activity')}</h2>
         {newer === 0 ? null : (
           <button type="button" class="link" onClick={show}>
-            {count(newer, 'Show {n} newer', 'Show {n} newer')}
+            {count(newer, 'Show {n} new change', 'Show {n} new changes')}
           </button>
         )}
       </div>
@@ -57,7 +57,7 @@ export function People(): JSX.Element {
         </section>
       ))}
       <p class="more">
-        <a href={address('overview', 'changes')}>{t('All changes, also by programs')}</a>
+        <a href={address('overview', 'changes')}>{t('Show automated changes')}</a>
       </p>
       {undone === undefined ? null : <UndoLater change={undone} onClose={() => undo(undefined)} />}
     </aside>
@@ -67,9 +67,11 @@ export function People(): JSX.Element {
 const isNewest = (change: Change, all: readonly Change[]) => all.find(({ key }) => key === change.key) === change;
 
 function emptyText(): string {
-  if (quorum.value?.accepts === false) return t('The history can be read when the store accepts changes again.');
+  if (quorum.value?.accepts === false) return t('Activity is unavailable until the cluster regains quorum.');
   if (changesState.value === 'reading') return '';
-  return changesState.value === 'failed' ? t('You may not read all keys.') : t('Nobody has changed anything yet.');
+  return changesState.value === 'failed'
+    ? t('Viewing changes requires read access to all keys.')
+    : t('No user activity yet.');
 }
 
 /** '' for today. */
@@ -162,13 +164,18 @@ function Text({ change }: { change: Change }): JSX.Element | null {
 
 export function textOf(difference: Difference): string {
   if (difference.kind === 'lines') return count(difference.lines, '{n} line', '{n} lines');
-  const texts = { new: t('New'), deleted: t('Deleted'), same: t('The same value'), bytes: t('Another value') };
+  const texts = {
+    new: t('Created'),
+    deleted: t('Deleted'),
+    same: t('Value unchanged'),
+    bytes: t('Binary value changed'),
+  };
   return difference.kind === 'setting' ? difference.after : texts[difference.kind];
 }
 
 function describeOverride({ override }: Difference): string {
-  if (override === undefined) return t('In use again');
+  if (override === undefined) return t('Override removed');
   if (override instanceof InvalidRecord) return t('Invalid override: {reason}', { reason: override.reason });
-  if (override.state === undefined) return t('Changed');
+  if (override.state === undefined) return t('Override updated');
   return override.state === 'draining' ? t('Drained') : t('In maintenance');
 }

@@ -6,6 +6,7 @@ import { cluster, quorum } from '../../fleet/members.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { type Service, services } from '../../fleet/services.ts';
+import { Later } from '../../parts/later.tsx';
 import { address } from '../../route.ts';
 import { count, number, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
@@ -34,6 +35,7 @@ export function Road(): JSX.Element {
         <FileHeads layout={layout} />
         <Hosts layout={layout} />
       </section>
+      <Later load={async () => (await import('./legend.tsx')).Legend} />
     </div>
   );
 }
@@ -60,7 +62,7 @@ function ServiceHeads({ all, since }: { all: readonly Service[]; since: number |
 const part = (some: number, all: number) => (some === all ? number(all) : t('{n} of {all}', { n: some, all }));
 
 function StoreNote({ isStuck }: { isStuck: boolean }): JSX.Element {
-  if (isStuck) return <small>{t('{n} must answer', { n: quorum.value!.needed })}</small>;
+  if (isStuck) return <small>{t('quorum requires {n}', { n: quorum.value!.needed })}</small>;
   return <small class="phone">{count(cluster.value?.members.length ?? 0, '{n} member', '{n} members')}</small>;
 }
 
@@ -71,9 +73,11 @@ function FileHeads({ layout }: { layout: Layout }): JSX.Element {
   return (
     <div class="heads">
       <h2 id="road-files">
-        {t('Files')}{' '}
+        {t('Rendered files')}{' '}
         <small>
-          {broken === 0 ? number(all.length) : t('{n} of {all} written', { n: all.length - broken, all: all.length })}
+          {broken === 0
+            ? number(all.length)
+            : t('{n} of {all} up to date', { n: all.length - broken, all: all.length })}
         </small>
       </h2>
       {hosts === 0 ? null : (
@@ -88,7 +92,7 @@ function FileHeads({ layout }: { layout: Layout }): JSX.Element {
 function NoServices(): JSX.Element {
   return (
     <p class="soft">
-      {t('No services are registered yet.')} <a href={address('services')}>{t('How to register them')}</a>
+      {t('No services are registered yet.')} <a href={address('services')}>{t('Register a service')}</a>
     </p>
   );
 }

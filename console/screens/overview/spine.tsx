@@ -139,7 +139,7 @@ function Names({ members }: { members: readonly Member[] }): JSX.Element {
           <b class="clip" title={name || id}>
             {name || id}
           </b>
-          {reachable ? t('answers') : t('no answer')}
+          {reachable ? t('Reachable') : t('Unreachable')}
           {silentSince === null ? null : <small>{t('since {time}', { time: clock(silentSince) })}</small>}
         </li>
       ))}

@@ -30,7 +30,7 @@ export function Page(): JSX.Element {
         <Icon shape="back" />
         {t('Overview')}
       </a>
-      <h1>{worst === undefined ? t('The store works.') : <Said phrase={worst.sentence} />}</h1>
+      <h1>{worst === undefined ? t('Cluster healthy') : <Said phrase={worst.sentence} />}</h1>
       {worst === undefined || worst.why === '' ? null : <p class="soft">{worst.why}</p>}
       {value === undefined ? null : <Facts cluster={value} />}
     </main>
@@ -52,7 +52,7 @@ function Facts({ cluster: { members, store, samples } }: { cluster: Cluster }): 
               changing.value = !changing.value;
             }}
           >
-            {changing.value ? t('Done') : t('Change the members…')}
+            {changing.value ? t('Done') : t('Manage members…')}
           </button>
         ) : null}
         {changing.value ? <MemberChanges members={members} onChanged={() => void refreshCluster()} /> : null}
@@ -74,10 +74,10 @@ function Facts({ cluster: { members, store, samples } }: { cluster: Cluster }): 
         />
       </section>
       <section class="part">
-        <h2>{t('Content')}</h2>
+        <h2>{t('Storage')}</h2>
         <dl class="facts wide">
           <Fact name={t('Keys')}>{number(store.keys)}</Fact>
-          <Fact name={t('Space')}>
+          <Fact name={t('Space used')}>
             {store.quota > 0
               ? t('{used} of {all}', { used: size(store.bytes), all: size(store.quota) })
               : size(store.bytes)}
@@ -107,11 +107,11 @@ function Members({ members }: { members: readonly Member[] }): JSX.Element {
         <tr>
           <th>{t('Member')}</th>
           <th>{t('Role')}</th>
-          <th class="n">{t('Behind')}</th>
+          <th class="n">{t('Raft lag')}</th>
           <th class="n">{t('Disk p99')}</th>
           <th class="n">{t('Size')}</th>
-          <th class="n">{t('Up')}</th>
-          <th class="n">{t('Release')}</th>
+          <th class="n">{t('Uptime')}</th>
+          <th class="n">{t('Version')}</th>
         </tr>
       </thead>
       <tbody>
@@ -139,7 +139,7 @@ function MemberRow(member: Member): JSX.Element {
         ) : (
           <span class="state bad">
             <Icon shape="fail" />
-            {t('no answer')}
+            {t('Unreachable')}
           </span>
         )}
       </td>

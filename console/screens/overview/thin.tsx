@@ -34,7 +34,7 @@ export function Thin({ band: { services, height } }: { band: Band }): JSX.Elemen
       }}
     >
       <a href={at === undefined ? address('services') : linkTo(services[at]!)}>
-        {count(services.length, '{n} service works', '{n} services work')}
+        {count(services.length, '{n} healthy service', '{n} healthy services')}
       </a>
       {at === undefined ? null : (
         <ul class="near" style={{ top: `${(at / services.length) * height}px` }} aria-hidden="true">

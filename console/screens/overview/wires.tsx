@@ -27,7 +27,7 @@ export function Wires({ layout: { services, moreBroken } }: { layout: Layout }):
       {moreBroken === 0 ? null : (
         <p class="rest">
           <a class="bad" href={address('services')}>
-            {count(moreBroken, '{n} more service fails', '{n} more services fail')}
+            {count(moreBroken, '{n} more unhealthy service', '{n} more unhealthy services')}
           </a>
         </p>
       )}
@@ -68,7 +68,7 @@ export function InstanceTicks({ service: { instances } }: { service: Service }):
 function reasonOf({ instances }: Service, { why, title }: Problem): string {
   const failing = instances.filter(({ state }) => state === 'failing').length;
   if (failing === 0) return title;
-  const text = t('{n} of {all} fail', { n: failing, all: instances.length });
+  const text = t('{n} of {all} unhealthy', { n: failing, all: instances.length });
   return why === '' ? text : t('{what}: {why}', { what: text, why });
 }
 

@@ -71,10 +71,10 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
   const titles = {
     promote: t('Promote release {n} to all instances?', { n: release }),
     abort: t('Abort the canary of release {n}?', { n: release }),
-    rollback: t('Go back to release {n}?', { n: release }),
-    record: t('Make a release of the keys as they are?'),
+    rollback: t('Roll back to release {n}?', { n: release }),
+    record: t('Publish the current values as a new release?'),
   };
-  const buttons = { promote: t('Promote'), abort: t('Abort canary'), rollback: t('Go back'), record: t('Publish') };
+  const buttons = { promote: t('Promote'), abort: t('Abort canary'), rollback: t('Roll back'), record: t('Publish') };
   const stable = action === undefined ? 0 : getStableRelease(action.configuration);
   return (
     <FormDialog
@@ -89,11 +89,11 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
       onSubmit={async (form) => action && runAction(action, form)}
       onClose={onClose}
     >
-      {error === undefined ? null : <Wrong what={t('The release could not be read.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('Failed to load the release.')} error={error} />}
       {action === undefined ? null : <Preview action={action} />}
       {kind === 'rollback' || kind === 'record' ? (
         <label>
-          {t('Why?')}
+          {t('Reason')}
           <input class="field" name="why" maxLength={WHY_MAX} required={kind === 'record'} placeholder=" " />
         </label>
       ) : null}
@@ -123,7 +123,7 @@ function Preview({ action }: { action: Action }): JSX.Element {
       {force ? (
         <label class="tick">
           <input type="checkbox" name="force" required />
-          {t('Also take back what was changed without a release: {keys}', {
+          {t('Also overwrite drifted keys: {keys}', {
             keys: reverted.map((key) => shown(key.slice(prefix.length))).join(', '),
           })}
         </label>

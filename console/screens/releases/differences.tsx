@@ -19,7 +19,7 @@ export interface DifferencesProps {
 }
 
 export function Differences({ before, after, prefix, keys }: DifferencesProps): JSX.Element {
-  if (keys.length === 0) return <p class="soft">{t('All values are the same.')}</p>;
+  if (keys.length === 0) return <p class="soft">{t('No differences.')}</p>;
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: a region that scrolls must be reachable by keyboard
     <section class="code" tabIndex={0} aria-label={t('Changes')}>
@@ -45,7 +45,7 @@ function KeyDifference({ name, before, after }: KeyDifferenceProps): JSX.Element
     const [old, now] = [toText(before ?? ''), toText(after ?? '')];
     return old === undefined || now === undefined ? undefined : difference(old, now);
   }, [before, after]);
-  const what = before === undefined ? t('new') : after === undefined ? t('deleted') : '';
+  const what = before === undefined ? t('Created') : after === undefined ? t('Deleted') : '';
   return (
     <>
       <span class="l of-key">
@@ -53,7 +53,7 @@ function KeyDifference({ name, before, after }: KeyDifferenceProps): JSX.Element
         {what === '' ? null : <small>{what}</small>}
       </span>
       {change === undefined ? (
-        <span class="l gap">{t('The value is different.')}</span>
+        <span class="l gap">{t('The value has changed.')}</span>
       ) : (
         change.lines.map((line, i) => <DiffLine key={i} line={line} />)
       )}

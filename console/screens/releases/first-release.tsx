@@ -18,7 +18,7 @@ const prefixIn = (form: FormData): Bytes => fromText(textIn(form, 'prefix').repl
 export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element {
   return (
     <FormDialog
-      title={t('The first release of a configuration')}
+      title={t('Publish the first release')}
       button={t('Publish')}
       languages={ONLY_ROSTERCTL}
       commands={(form) => publishCommands(prefixIn(form), undefined, textIn(form, 'why'))}
@@ -29,13 +29,15 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
       }}
       onClose={onClose}
     >
-      <p class="soft">{t('It records all keys below a prefix as they are, and changes none.')}</p>
+      <p class="soft">
+        {t('The release records the current values of all keys under the prefix. No keys are modified.')}
+      </p>
       <label>
         {t('Prefix')}
         <input class="field mono" name="prefix" placeholder="/config/web/" required />
       </label>
       <label>
-        {t('Why?')}
+        {t('Reason')}
         <input class="field" name="why" maxLength={WHY_MAX} placeholder=" " required />
       </label>
     </FormDialog>
@@ -44,7 +46,7 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
 
 async function publishFirst(prefix: Bytes, message: string): Promise<void> {
   const own = ownPrefixAt(prefix);
-  if (own !== undefined) throw preconditionFailed(t('Keys below {prefix} are Roster’s own.', { prefix: own }));
+  if (own !== undefined) throw preconditionFailed(t('Keys under {prefix} are reserved for Roster.', { prefix: own }));
   const configuration = await loadConfiguration(prefix);
   if (configuration.kind !== 'unreleased' && !configuration.isDamaged) {
     throw preconditionFailed(t('{prefix} already has releases.', { prefix: shown(prefix) }));

@@ -31,13 +31,13 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
             {t('No.')}
           </th>
           <th scope="col">{t('Release')}</th>
-          <th scope="col">{t('By')}</th>
-          <th scope="col">{t('When')}</th>
+          <th scope="col">{t('Author')}</th>
+          <th scope="col">{t('Published')}</th>
           <th scope="col" class="n">
-            {running.size === 0 ? '' : t('Runs on')}
+            {running.size === 0 ? '' : t('Instances')}
           </th>
           <th scope="col">
-            <span class="vh">{t('Go back')}</span>
+            <span class="vh">{t('Roll back')}</span>
           </th>
         </tr>
       </thead>
@@ -64,10 +64,10 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
                 <button
                   type="button"
                   class="btn small"
-                  aria-label={t('Go back to release {n}…', { n: release.number })}
+                  aria-label={t('Roll back to release {n}…', { n: release.number })}
                   onClick={() => ask({ kind: 'rollback', release: release.number })}
                 >
-                  {t('Go back…')}
+                  {t('Roll back…')}
                 </button>
               ) : null}
             </td>
@@ -80,12 +80,12 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
 
 function titleOf({ record: { message, again }, number: n }: PastRelease): string {
   if (message !== '') return message;
-  return again === undefined ? t('Release {n}', { n }) : t('Back to {n}', { n: again });
+  return again === undefined ? t('Release {n}', { n }) : t('Rollback to release {n}', { n: again });
 }
 
 function describeRelease({ number, record }: PastRelease, state: ReleasedState): string {
   const { again, message, ended, canary = '' } = record;
-  const notes = again === undefined || message === '' ? [] : [t('release {n} again', { n: again })];
+  const notes = again === undefined || message === '' ? [] : [t('rollback to release {n}', { n: again })];
   const [, some, all] = /^(\d+) of (\d+)$/.exec(canary) ?? [];
   if (number === getCanaryRelease(state)) notes.push(t('in canary'));
   else if (number === state.record.release) notes.push(t('stable'));

@@ -61,9 +61,9 @@ function Against({ prefix, release, other, others }: AgainstProps): JSX.Element 
           t('Release {n}', { n: release.number })
         ) : (
           <>
-            {t('{n} against', { n: release.number })}{' '}
+            {t('Release {n} compared with', { n: release.number })}{' '}
             <Menu
-              title={other === undefined ? t('nothing') : String(other.number)}
+              title={other === undefined ? t('an empty configuration') : t('release {n}', { n: other.number })}
               label={t('Compare with release {n}', { n: other?.number ?? 0 })}
               look="pick"
               kind="versions"
@@ -76,7 +76,7 @@ function Against({ prefix, release, other, others }: AgainstProps): JSX.Element 
             </Menu>
           </>
         )}{' '}
-        <small>{t('{n} of {all} keys differ', { n: keys.length, all })}</small>
+        <small>{t('{n} of {all} keys changed', { n: keys.length, all })}</small>
       </h2>
       <Differences before={before} after={after} prefix={prefix} keys={keys} />
     </>

@@ -53,7 +53,7 @@ function Prefix({ prefix }: { prefix: Bytes }): JSX.Element {
   if (error !== undefined)
     return (
       <Frame>
-        <Wrong what={t('The releases could not be read.')} error={error} />
+        <Wrong what={t('Failed to load releases.')} error={error} />
       </Frame>
     );
   const isKnown = status?.kind === 'unreleased' || configurationsMirror.state.value === 'failed';
@@ -65,24 +65,20 @@ function None(): JSX.Element {
   const [isAsked, ask] = useState(false);
   const { chosen } = route.value;
   const { state, error } = configurationsMirror;
-  if (state.value === 'failed') return <Wrong what={t('The releases could not be read.')} error={error.value} />;
+  if (state.value === 'failed') return <Wrong what={t('Failed to load releases.')} error={error.value} />;
   return (
     <section class="lede">
       {configurations.value.length === 0 ? null : <Prefixes name={t('Configurations')} onNew={() => ask(true)} />}
-      <h1>
-        {chosen === undefined
-          ? t('There are no releases yet.')
-          : t('{prefix} has no releases.', { prefix: shown(chosen) })}
-      </h1>
+      <h1>{chosen === undefined ? t('No releases yet') : t('{prefix} has no releases', { prefix: shown(chosen) })}</h1>
       <p>
         {t(
-          'A release is a numbered copy of all keys below a prefix, with who published it, when and why. It is the way back, and can be tried on a few programs first.',
+          'A release is a numbered version of all keys under a prefix, with an author, time and reason. You can test a release as a canary and roll back to an earlier one.',
         )}
       </p>
       {writable.value.length === 0 ? null : (
         <div class="acts">
           <button type="button" class="btn main" onClick={() => ask(true)}>
-            {t('Make the first release…')}
+            {t('Publish first release…')}
           </button>
         </div>
       )}
@@ -101,7 +97,7 @@ function Prefixes({ name, onNew }: { name: string; onNew: () => void }): JSX.Ele
       ))}
       {writable.value.length === 0 ? null : (
         <button type="button" onClick={onNew}>
-          {t('Another configuration…')}
+          {t('New configuration…')}
         </button>
       )}
     </Menu>
@@ -126,7 +122,7 @@ function Configuration({
   const chosen = Number(route.value.query.get('release') ?? canary ?? record.release);
   return (
     <Frame>
-      <section class="lede" aria-label={t('State')}>
+      <section class="lede" aria-label={t('Status')}>
         <Prefixes name={shown(prefix)} onNew={() => setNew(true)} />
         <h1>
           <Said phrase={summarize(state, subscribers, findRelease(canary)?.time)} />
@@ -135,14 +131,16 @@ function Configuration({
           <p>
             <span class="bad">
               {canary === undefined
-                ? t('The release records are damaged, so this page may be inaccurate. A new release repairs them.')
+                ? t(
+                    'The release records are damaged, so this page may be inaccurate. Publish a new release to repair them.',
+                  )
                 : t('The release records are damaged, so this page may be inaccurate. Abort the canary first.')}
             </span>
           </p>
         ) : null}
         {drift.length === 0 ? null : (
           <p>
-            {t('Changed since, without a release: {keys}.', {
+            {t('Drift detected in {keys}. The current values differ from the stable release.', {
               keys: drift.map((key) => shown(key.slice(prefix.length))).join(', '),
             })}
           </p>
@@ -154,7 +152,7 @@ function Configuration({
           isDamaged={isDamaged}
           ask={ask}
         />
-        {error === undefined ? null : <Wrong what={t('The releases could not be read.')} error={error} />}
+        {error === undefined ? null : <Wrong what={t('Failed to load releases.')} error={error} />}
       </section>
       <Runs groups={groupSubscribers(state, subscribers)} />
       <div class="two rel">
@@ -185,8 +183,8 @@ function Actions({ state, isRejected, isDrifted, isDamaged, ask }: ActionsProps)
     actions.push([t('Promote…'), { kind: 'promote', release }], [t('Abort canary…'), { kind: 'abort', release }]);
     if (isRejected || isDamaged) actions.reverse();
   } else {
-    if (isDrifted || isDamaged) actions.push([t('Make it a release…'), { kind: 'record' }]);
-    if (isDrifted) actions.push([t('Go back to release {n}…', { n: stable }), { kind: 'rollback', release: stable }]);
+    if (isDrifted || isDamaged) actions.push([t('Publish current values…'), { kind: 'record' }]);
+    if (isDrifted) actions.push([t('Roll back to release {n}…', { n: stable }), { kind: 'rollback', release: stable }]);
   }
   if (actions.length === 0 || !mayWrite(state.prefix)) return null;
   return (

@@ -15,7 +15,7 @@ export function Runs({ groups }: { groups: readonly Group[] }): JSX.Element | nu
   if (all === 0) return null;
   const scale = Math.min(1, MARKS_MAX / all);
   return (
-    <section class="runs" aria-label={t('Who runs which release')}>
+    <section class="runs" aria-label={t('Instances by release')}>
       {groups.map((group) => (
         <div key={`${group.kind} ${group.release}`} class={group.kind}>
           <Marks n={Math.max(1, Math.round(group.subscribers.length * scale))} look={LOOKS[group.kind]} />
@@ -28,10 +28,10 @@ export function Runs({ groups }: { groups: readonly Group[] }): JSX.Element | nu
 }
 
 function formatTitle({ kind, release, subscribers }: Group): string {
-  if (kind === 'canary') return t('{release}, in canary', { release });
-  if (kind === 'stable') return t('{release}, stable', { release });
-  if (kind === 'rejected') return t('{release}, rejected by {n}', { release, n: subscribers.length });
-  return release === 0 ? t('No release') : t('Still {release}', { release });
+  if (kind === 'canary') return t('Release {release} (canary)', { release });
+  if (kind === 'stable') return t('Release {release} (stable)', { release });
+  if (kind === 'rejected') return t('Release {release} (rejected by {n})', { release, n: subscribers.length });
+  return release === 0 ? t('No release') : t('Release {release} (outdated)', { release });
 }
 
 /** Instances of one service usually reject a release for the same reason. */

@@ -6,7 +6,7 @@ import { t } from '../../text/text.ts';
 
 export function summarizeCheck({ output }: FailedCheck): string {
   const port = refusedPort(output);
-  return port === undefined ? output : t('refuses port {port}', { port });
+  return port === undefined ? output : t('connection refused on port {port}', { port });
 }
 
 /** The most common output; '' if no agent has reported one. */

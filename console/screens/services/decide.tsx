@@ -50,10 +50,10 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
       onClose={onClose}
     >
       {kind === 'stop' ? <How decision={decision} onChoose={setDecision} /> : null}
-      {kind === 'use' ? <p class="soft">{t('It is offered to clients as soon as it is healthy.')}</p> : null}
+      {kind === 'use' ? <p class="soft">{t('A resumed instance receives traffic as soon as it is healthy.')}</p> : null}
       {kind === 'weight' ? (
         <label class="typed">
-          {t('Weight, or nothing for the one of its definition')}
+          {t('Weight (leave blank for the default)')}
           <input
             class="field"
             type="number"
@@ -66,7 +66,7 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
         </label>
       ) : null}
       <label class="typed">
-        {t('Why? Others read it in the history')}
+        {t('Reason')}
         <input
           class="field"
           value={reason}
@@ -96,9 +96,9 @@ function How({
   );
   return (
     <fieldset class="how">
-      <legend class="soft">{t('Clients get no new address of it, until somebody uses it again.')}</legend>
-      {choice('draining', t('Drain: it finishes what it is doing'))}
-      {choice('maintenance', t('Maintenance: somebody works on it'))}
+      <legend class="soft">{t('An instance receives no new traffic until you resume it.')}</legend>
+      {choice('draining', t('Drain: let in-flight requests finish'))}
+      {choice('maintenance', t('Maintenance: mark as out of service for planned work'))}
     </fieldset>
   );
 }
@@ -111,13 +111,13 @@ function wordsOf(
   const [first] = instances;
   const values = { name, place: placeOf(first!), n: instances.length };
   const isOne = instances.length === 1;
-  if (kind === 'weight') return { title: t('Weight of {name} on {place}', values), button: t('Save') };
+  if (kind === 'weight') return { title: t('Set the weight of {name} on {place}', values), button: t('Save') };
   if (kind === 'use') {
-    const title = isOne ? t('Use {name} on {place} again?', values) : t('Use {n} instances of {name} again?', values);
-    return { title, button: t('Use again') };
+    const title = isOne ? t('Resume {name} on {place}?', values) : t('Resume {n} instances of {name}?', values);
+    return { title, button: t('Resume') };
   }
   const title = isOne
-    ? t('Take {name} on {place} out of use?', values)
-    : t('Take all {n} instances of {name} out of use?', values);
+    ? t('Stop traffic to {name} on {place}?', values)
+    : t('Stop traffic to all {n} instances of {name}?', values);
   return { title, button: decision === 'draining' ? t('Drain') : t('Start maintenance') };
 }

@@ -31,7 +31,7 @@ export function Happened({ name, past }: { name: string; past: Past }): JSX.Elem
   if (events.length === 0) return null;
   return (
     <section class="part">
-      <h2>{t('What happened')}</h2>
+      <h2>{t('Events')}</h2>
       <ul class="happened">
         {events.map(({ id, time, who, what, more, isBad }) => (
           <li key={id} class={isBad === true ? 'bad' : undefined}>
@@ -62,8 +62,8 @@ function states(name: string, { failures }: Past): Event[] {
   return groups.map(({ isBad, times, revision }) => {
     const [last, first] = [times[0]!, times.at(-1)!];
     const n = times.length;
-    const failed = count(n, '{n} instance failed', '{n} instances failed');
-    const text = isBad ? failed : count(n, '{n} instance no longer fails', '{n} instances no longer fail');
+    const failed = count(n, '{n} instance became unhealthy', '{n} instances became unhealthy');
+    const text = isBad ? failed : count(n, '{n} instance recovered', '{n} instances recovered');
     const isLong = last - first >= 1000;
     const what = isLong ? t('{what} within {time}', { what: text, time: span(last - first) }) : text;
     return { id: `state ${revision}`, time: first, who: name, what, isBad };
@@ -81,7 +81,7 @@ function refusals(name: string): Event[] {
       who: host,
       what: (
         <>
-          {t('Not written:')} {link}
+          {t('Failed to update')} {link}
         </>
       ),
       more: refusalOf(file),
@@ -109,21 +109,23 @@ function decision({ change, id, before, after }: Decided): Event[] {
   const place = colon > 0 ? id.slice(0, colon) : id;
   const found: string[] = [];
   if (before.state !== after.state) {
-    if (after.state === undefined) found.push(t('Uses {place} again', { place }));
+    if (after.state === undefined) found.push(t('Resumed {place}', { place }));
     else
-      found.push(after.state === 'draining' ? t('Drained {place}', { place }) : t('Maintenance of {place}', { place }));
+      found.push(
+        after.state === 'draining' ? t('Drained {place}', { place }) : t('Started maintenance on {place}', { place }),
+      );
   }
   if (before.weight !== after.weight) {
     const text =
       after.weight === undefined
-        ? t('Own weight of {place} again', { place })
-        : t('Weight of {place} is {weight}', { place, weight: after.weight });
+        ? t('Reset weight on {place}', { place })
+        : t('Set weight on {place} to {weight}', { place, weight: after.weight });
     found.push(text);
   }
   return found.map((what) => ({
     id: `decided ${change.revision} ${toText(change.key) ?? ''} ${what}`,
     time: change.time!,
-    who: personOf(change.author) || t('Somebody'),
+    who: personOf(change.author) || t('Unknown'),
     what,
     more: quoted(change.reason),
   }));

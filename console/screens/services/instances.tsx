@@ -50,9 +50,9 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
           <th>{t('Host')}</th>
           {has.zone ? <th>{t('Zone')}</th> : null}
           <th>{t('Address')}</th>
-          {has.release ? <th>{t('Release')}</th> : null}
+          {has.release ? <th>{t('Version')}</th> : null}
           {has.weight ? <th class="n">{t('Weight')}</th> : null}
-          <th>{t('State')}</th>
+          <th>{t('Status')}</th>
           <th>{t('Since')}</th>
           <th class="span">
             <span>{at !== undefined && at < NEAR ? '' : time(from).slice(0, 5)}</span>
@@ -66,7 +66,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
           {has.words ? <th>{t('Details')}</th> : null}
           {onAsk === undefined ? null : (
             <th>
-              <span class="vh">{t('Change')}</span>
+              <span class="vh">{t('Actions')}</span>
             </th>
           )}
         </tr>
@@ -154,7 +154,7 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
             disabled={isOff}
             onClick={() => onAsk({ kind: isOut ? 'use' : 'stop', instances: [instance] })}
           >
-            {isOut ? t('Use again…') : t('Drain…')}
+            {isOut ? t('Resume…') : t('Drain…')}
           </button>
         </td>
       )}
@@ -175,7 +175,7 @@ function Weight({ instance, weight, isOdd, onAsk, isOff }: WeightProps): JSX.Ele
     <button
       type="button"
       class={look}
-      aria-label={t('Weight of {place}: {weight}', { place: placeOf(instance), weight })}
+      aria-label={t('Edit weight on {place} (currently {weight})', { place: placeOf(instance), weight })}
       onClick={() => onAsk({ kind: 'weight', instances: [instance] })}
     >
       {number(weight)}

@@ -17,7 +17,7 @@ export function Reads({ past: { reads, readsMore } }: { past: Past }): JSX.Eleme
   return (
     <section class="part">
       <h2>
-        {t('Reads')}{' '}
+        {t('Keys used')}{' '}
         <small>
           {readsMore ? t('more than {n} keys', { n: reads.length }) : count(reads.length, '{n} key', '{n} keys')}
         </small>

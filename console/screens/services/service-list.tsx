@@ -29,7 +29,7 @@ export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Ele
           type="search"
           value={wanted.value}
           placeholder={t('Name, host, address or tag')}
-          aria-label={t('Find a service')}
+          aria-label={t('Search services')}
           onInput={(event) => {
             wanted.value = event.currentTarget.value;
           }}
@@ -56,7 +56,7 @@ function Sorted({ all, chosen }: ListProps): JSX.Element {
       {unlike.length === 0 ? null : (
         <section class="part">
           <h2>
-            {t('Unlike the others')} <small>{t('{n} of {all}', { n: unlike.length, all: all.length })}</small>
+            {t('Needs attention')} <small>{t('{n} of {all}', { n: unlike.length, all: all.length })}</small>
           </h2>
           <Growing
             all={unlike}
@@ -74,19 +74,14 @@ function Sorted({ all, chosen }: ListProps): JSX.Element {
       {alike.length === 0 ? null : (
         <section class="part">
           <h2>
-            {t('Alike')}{' '}
-            <small>
-              {t('{services}: {common}', {
-                services: count(alike.length, '{n} service', '{n} services'),
-                common: commonOf(alike),
-              })}
-            </small>
+            {t('Healthy')}{' '}
+            <small>{[count(alike.length, '{n} service', '{n} services'), ...commonOf(alike)].join(t(', '))}</small>
           </h2>
           <Growing
             all={alike}
             size={NAMES}
             piece={(entries, at) => (
-              <ul class="same" key={at}>
+              <ul class="healthy" key={at}>
                 {entries.map(({ name, instances }) => (
                   <li key={name} class={name === chosen ? 'on' : undefined}>
                     <a
@@ -152,9 +147,9 @@ function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }):
   return (
     <section class="part">
       <h2>
-        {t('Found')} <small>{t('{n} of {all}', { n: found.length, all: all.length })}</small>
+        {t('Results')} <small>{t('{n} of {all}', { n: found.length, all: all.length })}</small>
       </h2>
-      {found.length === 0 ? <p class="soft">{t('No service matches.')}</p> : null}
+      {found.length === 0 ? <p class="soft">{t('No matching services.')}</p> : null}
       <Growing
         all={found}
         size={ROWS}

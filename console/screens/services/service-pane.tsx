@@ -42,11 +42,11 @@ export function ServicePane({ name, service }: { name: string; service: Service 
         {t('Services')}
       </a>
       <State name={name} service={service} onAsk={isOff ? undefined : onAsk} />
-      {error === undefined ? null : <Wrong what={t('The instance was not changed.')} error={error} />}
+      {error === undefined ? null : <Wrong what={t('Failed to update the instance.')} error={error} />}
       {instances.length === 0 ? null : (
         <section class="part">
           {isOff && onAsk !== undefined ? (
-            <p class="warn">{t('Nothing can be drained now, because the store accepts no changes.')}</p>
+            <p class="warn">{t('Instances cannot be changed while the cluster has no quorum.')}</p>
           ) : null}
           <Instances {...{ instances, past, onAsk, isOff }} />
         </section>
@@ -81,7 +81,7 @@ function State({ name, service, onAsk }: StateProps): JSX.Element {
   const button =
     onAsk === undefined || out.length < 2 || up === instances.length ? null : (
       <button type="button" class="btn" onClick={() => onAsk({ kind: isOut ? 'use' : 'stop', instances: out })}>
-        {isOut ? t('Use all again…') : t('Drain all…')}
+        {isOut ? t('Resume all…') : t('Drain all…')}
       </button>
     );
   const other = order.value.unlike.find((each) => each.service === service && each.kind !== 'single');
@@ -105,10 +105,10 @@ function State({ name, service, onAsk }: StateProps): JSX.Element {
 }
 
 function wellText(all: number, up: number): string {
-  if (all === 0) return t('No instance is registered.');
+  if (all === 0) return t('No instances are registered.');
   if (up < all)
-    return t('{up} of {instances} can be used.', { up, instances: count(all, '{n} instance', '{n} instances') });
-  return all === 1 ? t('Its only instance passes.') : t('All {n} instances pass.', { n: all });
+    return t('Available: {up} of {instances}.', { up, instances: count(all, '{n} instance', '{n} instances') });
+  return all === 1 ? t('The only instance is healthy.') : t('All {n} instances are healthy.', { n: all });
 }
 
 /** Attributes that the table of the instances has. */

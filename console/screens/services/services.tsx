@@ -31,7 +31,7 @@ export function Screen(): JSX.Element {
     >
       <section class="pad list" aria-label={t('Services')}>
         {mirror.state.value === 'failed' ? (
-          <Wrong what={t('The services could not be read.')} error={mirror.error.value} />
+          <Wrong what={t('Failed to load services.')} error={mirror.error.value} />
         ) : null}
         {services.value.length === 0 ? <None /> : <ServiceList chosen={name} />}
       </section>
@@ -62,16 +62,18 @@ function None(): JSX.Element | null {
     <>
       <h1 class="title">{t('Services')}</h1>
       {mirror.state.value === 'reading' ? (
-        <p class="part soft">{t('Reading…')}</p>
+        <p class="part soft">{t('Loading…')}</p>
       ) : (
         <div class="part">
           <p class="soft">
-            {t('No services are registered yet. The registrator puts them here, below these prefixes:')}
+            {t(
+              'No services are registered yet. Start an agent (roster registrator) to register services under these prefixes:',
+            )}
           </p>
           <input
             class="field mono"
             value={prefixes.value.join(' ')}
-            aria-label={t('Prefixes of services')}
+            aria-label={t('Service prefixes')}
             onChange={(event) => setPrefixes(event.currentTarget.value)}
           />
         </div>

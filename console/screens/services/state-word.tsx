@@ -6,22 +6,22 @@ import { t } from '../../text/text.ts';
 
 /** `t` finds the texts here by their values. */
 const WORDS: Readonly<Record<Exclude<State, 'up'> | 'flapping', readonly [Shape, string, string]>> = {
-  failing: ['fail', 'fails', 'bad'],
-  flapping: ['flap', 'comes and goes', 'warn'],
-  draining: ['drain', 'drained', ''],
-  maintenance: ['pause', 'maintenance', ''],
-  invalid: ['fail', 'invalid', 'bad'],
-  starting: ['wait', 'starts', ''],
+  failing: ['fail', 'Unhealthy', 'bad'],
+  flapping: ['flap', 'Flapping', 'warn'],
+  draining: ['drain', 'Drained', ''],
+  maintenance: ['pause', 'Maintenance', ''],
+  invalid: ['fail', 'Invalid', 'bad'],
+  starting: ['wait', 'Starting', ''],
 };
 
 export function StateWord({ instance }: { instance: Instance }): JSX.Element {
   const state = instance.state === 'up' && isFlapping(instance) ? 'flapping' : instance.state;
-  if (state === 'up') return <span class="soft">{t('passes')}</span>;
+  if (state === 'up') return <span class="soft">{t('Healthy')}</span>;
   const [shape, word, colour] = WORDS[state];
   return (
     <span
       class={`state ${colour}`}
-      title={state === 'flapping' ? t('{n} changes in ten minutes', { n: instance.turns }) : undefined}
+      title={state === 'flapping' ? t('{n} status changes in the last 10 minutes', { n: instance.turns }) : undefined}
     >
       <Icon shape={shape} />
       {t(word)}

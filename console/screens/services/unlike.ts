@@ -128,21 +128,21 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
   switch (kind) {
     case 'gone':
       return goneAt === undefined
-        ? phrase(t('*Has no instances*'))
-        : phrase(t('*Has no instances* since {time}'), { time: moment(goneAt) });
+        ? phrase(t('*No instances*'))
+        : phrase(t('*No instances* since {time}'), { time: moment(goneAt) });
     case 'down':
     case 'fails':
       return failing(service, kind === 'down');
     case 'invalid':
-      return phrase(t('Has an invalid record'));
+      return phrase(t('Invalid record'));
     case 'pending':
       return phrase(t('Override not applied: still receiving traffic'));
     case 'flaps':
-      return phrase(t('Comes and goes'));
+      return phrase(t('Flapping'));
     case 'out':
       return outOfUse(service, deciders);
     case 'starts':
-      return phrase(t('{n} of {all} still starting'), {
+      return phrase(t('{n} of {all} starting'), {
         n: instances.filter(({ state }) => state === 'starting').length,
         all,
       });
@@ -150,14 +150,17 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
       return different(
         groupsOf(instances, ({ release }) => release),
         all,
-        [t('{n} of {all} on release {one}, the others on {other}'), t('Their releases are {list}')],
+        [t('{n} of {all} on version {one}, the rest on {other}'), t('Mixed versions: {list}')],
       );
     case 'weight':
       return weights(service);
     case 'zone':
-      return phrase(t('All {all} are in zone {zone}'), { all, zone: instances.find(({ zone }) => zone)?.zone ?? '' });
+      return phrase(t('All {all} instances are in zone {zone}'), {
+        all,
+        zone: instances.find(({ zone }) => zone)?.zone ?? '',
+      });
     case 'single':
-      return phrase(t('Has a single instance'));
+      return phrase(t('Only one instance'));
   }
 }
 
@@ -171,7 +174,7 @@ function failing({ instances }: Service, isDown: boolean): Phrase {
   };
   const texts = isDown
     ? [t('*Down*'), t('*Down since {time}*')]
-    : [t('*{n} of {all} failing*'), t('*{n} of {all} failing* since {time}')];
+    : [t('*{n} of {all} unhealthy*'), t('*{n} of {all} unhealthy* since {time}')];
   const said = summarizeFailures(failed);
   const sentence = phrase(texts[times.length === 0 ? 0 : 1]!, values);
   return said === '' ? sentence : [...sentence, { text: `${t(', ')}${said}`, marked: false }];
@@ -186,7 +189,7 @@ function outOfUse({ name, instances }: Service, deciders: ReadonlyMap<string, Au
   const by = out.flatMap(({ id }) => deciders.get(`${name}/${id}`) ?? [])[0];
   if (by === undefined) return start;
   const who = { who: personOf(by.name), time: moment(by.time.getTime()) };
-  const when = by.name === '' ? phrase(t(' since {time}'), who) : phrase(t(', by {who} since {time}'), who);
+  const when = by.name === '' ? phrase(t(' since {time}'), who) : phrase(t(' since {time} ({who})'), who);
   return [...start, ...when, ...(by.reason === '' ? [] : phrase(t(': “{reason}”'), { reason: by.reason }))];
 }
 
@@ -196,11 +199,11 @@ function weights({ instances }: Service): Phrase {
   const [only] = small!.instances;
   if (groups.length === 2 && small!.instances.length === 1 && only!.host !== undefined) {
     const values = { host: only!.host, one: small!.value, other: large!.value };
-    return phrase(t('{host} has weight {one}, the others {other}'), values);
+    return phrase(t('Weight {one} on {host}, {other} elsewhere'), values);
   }
   return different(groups, instances.length, [
-    t('{n} of {all} with weight {one}, the others {other}'),
-    t('Their weights are {list}'),
+    t('{n} of {all} at weight {one}, the rest at {other}'),
+    t('Mixed weights: {list}'),
   ]);
 }
 
@@ -211,13 +214,13 @@ function different(groups: readonly Group<string | number>[], all: number, texts
   return phrase(texts[0], { n: small!.instances.length, all, one: small!.value, other: large!.value });
 }
 
-/** What is true of all services that are alike, such as `all pass, 2 zones or more, weight 10`. */
-export function commonOf(alike: readonly Service[]): string {
-  const found = [t('all pass')];
+/** What is true of all services that are alike, such as `at least 2 zones each` and `weight 10`. */
+export function commonOf(alike: readonly Service[]): string[] {
+  const found: string[] = [];
   const zones = Math.min(...alike.map((service) => traitsOf(service).zones ?? 0));
-  if (zones > 1) found.push(t('{n} zones or more', { n: zones }));
+  if (zones > 1) found.push(t('at least {n} zones each', { n: zones }));
   const weight = alike[0]?.instances[0]?.weight;
   const isCommon = alike.every(({ instances }) => instances.every((instance) => instance.weight === weight));
   if (weight !== undefined && isCommon) found.push(t('weight {n}', { n: weight }));
-  return found.join(t(', '));
+  return found;
 }

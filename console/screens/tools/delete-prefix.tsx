@@ -25,7 +25,7 @@ export function DeletePrefix(): JSX.Element {
     const text = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string;
     work.run(async () => {
       const { count: keys } = await readPrefix(fromText(text), { count_only: true });
-      if (keys === 0) return t('No key begins with that.');
+      if (keys === 0) return t('No keys match this prefix.');
       ask({ text, keys });
       return '';
     });
@@ -36,19 +36,9 @@ export function DeletePrefix(): JSX.Element {
       return count(deleted, '{n} key deleted', '{n} keys deleted');
     });
   return (
-    <Tool
-      title={t('Delete keys')}
-      text={t('Deletes all keys that begin with a text. You see first how many.')}
-      work={work}
-    >
+    <Tool title={t('Delete keys')} text={t('Delete keys by prefix. You confirm the count first.')} work={work}>
       <form class="acts" onSubmit={submit}>
-        <input
-          class="field mono"
-          name="prefix"
-          required
-          placeholder="/config/old/"
-          aria-label={t('Keys that begin with')}
-        />
+        <input class="field mono" name="prefix" required placeholder="/config/old/" aria-label={t('Prefix')} />
         <button type="submit" class="btn danger" disabled={work.busy}>
           {t('Delete…')}
         </button>

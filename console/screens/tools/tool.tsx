@@ -43,8 +43,8 @@ export function Why({ onChange }: { onChange: (why: string) => void }): JSX.Elem
     <input
       class="field"
       maxLength={REASON_MAX}
-      placeholder={t('Why?')}
-      aria-label={t('Why? The history shows it.')}
+      placeholder={t('Reason')}
+      aria-label={t('Reason')}
       onInput={(event) => onChange(event.currentTarget.value)}
     />
   );
@@ -65,7 +65,7 @@ export function Tool({ title, text, work, children }: ToolProps): JSX.Element {
       <div class="work-area">
         {children}
         {work.state === '' ? null : <p role="status">{work.state}</p>}
-        {work.error === undefined ? null : <Wrong what={t('That did not work.')} error={work.error} />}
+        {work.error === undefined ? null : <Wrong what={t('The operation failed.')} error={work.error} />}
       </div>
     </section>
   );

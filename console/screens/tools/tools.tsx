@@ -47,17 +47,17 @@ function Export(): JSX.Element {
       const text = await exportPrefix(fromText(prefix), (n) => tell(count(n, '{n} key read', '{n} keys read')));
       const file = new Blob([text], { type: 'application/json' });
       save(file, `keys${prefix.replace(/[^\w.-]+/g, '-').replace(/-$/, '')}.json`);
-      return t('Saved {size}', { size: size(file.size) });
+      return t('Downloaded {size}', { size: size(file.size) });
     });
   };
   return (
     <Tool
       title={t('Export')}
-      text={t('Saves all keys below a prefix as rosterctl export does, at one revision.')}
+      text={t('Download all keys under a prefix at a single revision, in the rosterctl export format.')}
       work={work}
     >
       <form class="acts" onSubmit={submit}>
-        <input class="field mono" name="prefix" placeholder={t('all keys')} aria-label={t('Keys below')} />
+        <input class="field mono" name="prefix" placeholder={t('all keys')} aria-label={t('Prefix')} />
         <button type="submit" class="btn" disabled={work.busy}>
           {t('Export')}
         </button>
@@ -101,14 +101,14 @@ function Import(): JSX.Element {
   return (
     <Tool
       title={t('Import')}
-      text={t('Compares a JSON file with the store first, and shows what it would change.')}
+      text={t('Import keys from a JSON file. You can review the changes before they are applied.')}
       work={work}
     >
       <input type="file" accept="application/json,.json" aria-label={t('File to import')} onChange={choose} />
       {plan === undefined ? null : (
         <>
           <p>
-            {t('{created} created, {replaced} replaced, {same} already equal.', {
+            {t('{created} to create, {replaced} to overwrite, {same} unchanged.', {
               created: plan.create.length,
               replaced: plan.replace.length,
               same: plan.same,
@@ -127,7 +127,7 @@ function Import(): JSX.Element {
           <div class="acts">
             <Why onChange={setWhy} />
             <button type="button" class="btn main" disabled={work.busy || changes === 0} onClick={start}>
-              {count(changes, 'Write {n} key', 'Write {n} keys')}
+              {count(changes, 'Import {n} key', 'Import {n} keys')}
             </button>
             <CopyAs commands={() => allCommands(importCalls(plan))} />
           </div>
@@ -143,12 +143,12 @@ function Snapshot(): JSX.Element {
     work.run(async (tell) => {
       const file = await readSnapshot((bytes) => tell(t('{size} received', { size: size(bytes) })));
       save(file, `roster-${revision.value}.db`);
-      return t('Saved {size}', { size: size(file.size) });
+      return t('Downloaded {size}', { size: size(file.size) });
     });
   return (
     <Tool
       title={t('Snapshot')}
-      text={t('A file with everything, which "rosterctl snapshot restore" and etcd can read.')}
+      text={t('Download a full backup. You can restore it with "rosterctl snapshot restore" or with etcd.')}
       work={work}
     >
       <div class="acts">
@@ -177,12 +177,12 @@ function Compaction(): JSX.Element {
     work.run(async () => {
       const { path, request } = compaction(form);
       await rpc(path, request);
-      return t('The history before revision {n} is gone.', { n: Number(form.get('revision')) });
+      return t('Compacted the history before revision {n}.', { n: Number(form.get('revision')) });
     });
   return (
     <Tool
       title={t('Compaction')}
-      text={t('Removes the history before a revision for good. Keys keep their values.')}
+      text={t('Permanently discard the history before a revision. Current values are not affected.')}
       work={work}
     >
       <form class="acts" onSubmit={submit}>
@@ -192,22 +192,24 @@ function Compaction(): JSX.Element {
           inputMode="numeric"
           pattern="[1-9][0-9]*"
           required
-          placeholder={t('revision')}
+          placeholder={t('Revision')}
           aria-label={t('Revision')}
         />
         <button type="submit" class="btn danger" disabled={work.busy}>
-          {t('Remove…')}
+          {t('Compact…')}
         </button>
       </form>
       {asked === undefined ? null : (
         <Confirm
-          title={t('Remove the history before revision {n}?', { n: Number(asked.get('revision')) })}
-          button={t('Remove')}
+          title={t('Compact the history before revision {n}?', { n: Number(asked.get('revision')) })}
+          button={t('Compact')}
           commands={() => callCommands(compaction(asked))}
           onConfirm={() => compact(asked)}
           onClose={() => ask(undefined)}
         >
-          <p class="named">{t('Deleted keys and earlier values cannot be restored from it any more.')}</p>
+          <p class="named">
+            {t('Deleted keys and previous values from before this revision can no longer be restored.')}
+          </p>
         </Confirm>
       )}
     </Tool>

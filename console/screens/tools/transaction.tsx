@@ -29,14 +29,14 @@ export function Transaction(): JSX.Element {
       const answer = await rpc<Answer>('kv/txn', parseTransaction(text), why);
       const pairs = (answer.responses ?? []).flatMap(({ response_range: range }) => (range?.kvs ?? []).map(pairOf));
       const read = pairs.map(({ key, value }) => `${shown(key)} = ${shown(value)}`).join('\n');
-      const which = answer.succeeded === true ? t('The conditions held.') : t('The conditions did not hold.');
+      const which = answer.succeeded === true ? t('The conditions were met.') : t('The conditions were not met.');
       return `${which} ${t('Revision {n}', { n: Number(answer.header.revision) })}\n${read}`.trimEnd();
     });
   };
   return (
     <Tool
       title={t('Transaction')}
-      text={t('Changes several keys at once, if all conditions hold. Each line begins with if, then or else.')}
+      text={t('Update several keys atomically if all conditions are met. Start each line with if, then or else.')}
       work={work}
     >
       <form onSubmit={run}>

@@ -97,19 +97,19 @@ function Controls(): JSX.Element {
       }}
     >
       <label>
-        <span class="soft">{t('Keys below')}</span>
+        <span class="soft">{t('Prefix')}</span>
         <input class="field mono" name="prefix" placeholder={t('all keys')} />
       </label>
       <label>
-        <span class="soft">{t('from revision')}</span>
+        <span class="soft">{t('Start revision')}</span>
         <input class="field from" name="from" inputMode="numeric" pattern="[0-9]*" placeholder={t('now')} />
       </label>
       <div class="acts">
         <button type="submit" class="btn main">
-          {t('Start')}
+          {t('Watch')}
         </button>
         <button type="button" class="btn" disabled={!running.value} onClick={() => pause(!paused.value)}>
-          {paused.value ? t('Continue') : t('Pause')}
+          {paused.value ? t('Resume') : t('Pause')}
         </button>
         <CopyAs
           commands={(form) => watchCommands(fromText(form.get('prefix') as string), Number(form.get('from') ?? 0))}
@@ -120,7 +120,7 @@ function Controls(): JSX.Element {
         type="search"
         value={filter.value}
         placeholder={t('Filter')}
-        aria-label={t('Filter the changes')}
+        aria-label={t('Filter changes')}
         onInput={(event) => {
           filter.value = event.currentTarget.value;
         }}
@@ -130,20 +130,20 @@ function Controls(): JSX.Element {
 }
 
 function Sentence(): JSX.Element {
-  if (note.value?.kind === 'refused') return <em class="bad">{t('The store refused to show these changes.')}</em>;
+  if (note.value?.kind === 'refused') return <em class="bad">{t('The server rejected the watch.')}</em>;
   const values = {
     changes: count(total.value, '{n} change', '{n} changes'),
     keys: prefix.value === '' ? t('all keys') : shown(prefix.value),
   };
-  if (!isCurrent.value && total.value === 0) return <>{t('Reading…')}</>;
+  if (!isCurrent.value && total.value === 0) return <>{t('Loading…')}</>;
   if (paused.value) {
-    return <>{t('Paused: {changes} wait.', { changes: count(waiting.value, '{n} change', '{n} changes') })}</>;
+    return <>{t('Paused, {changes} pending', { changes: count(waiting.value, '{n} change', '{n} changes') })}</>;
   }
   return (
     <>
       {prefix.value === ''
-        ? t('{changes} since {time}.', { ...values, time: beginText() })
-        : t('{changes} below {keys} since {time}.', { ...values, time: beginText() })}
+        ? t('{changes} since {time}', { ...values, time: beginText() })
+        : t('{changes} under {keys} since {time}', { ...values, time: beginText() })}
     </>
   );
 }
@@ -155,10 +155,10 @@ function stateText(): string {
   const { value } = note;
   if (value?.kind === 'refused') return value.reason;
   const parts = [
-    ...(value === undefined ? [] : [t('Changes before revision {n} were compacted', { n: value.revision })]),
+    ...(value === undefined ? [] : [t('Changes before revision {n} have been compacted', { n: value.revision })]),
     t('{n} per second', { n: number(rate.value, { maximumFractionDigits: 1 }) }),
-    ...(skipped.value > 0 ? [t('{n} left out, too many at once', { n: number(skipped.value) })] : []),
-    ...(total.value - skipped.value > EVENTS_MAX ? [t('the latest {n} are shown', { n: EVENTS_MAX })] : []),
+    ...(skipped.value > 0 ? [t('{n} skipped because of high volume', { n: number(skipped.value) })] : []),
+    ...(total.value - skipped.value > EVENTS_MAX ? [t('showing the latest {n}', { n: EVENTS_MAX })] : []),
   ];
   return parts.join(' · ');
 }
@@ -171,7 +171,7 @@ function Row({ event }: { event: Event }): JSX.Element {
   const gone = type === 'delete';
   const name = <KeyName name={pair.key} />;
   const sign = gone ? '−' : pair.createRevision === pair.modRevision ? '+' : '~';
-  const words = { '−': t('deleted'), '+': t('created'), '~': t('changed') };
+  const words = { '−': t('Deleted'), '+': t('Created'), '~': t('Modified') };
   return (
     // biome-ignore lint/a11y/useFocusableInteractive: the row's link takes the focus
     <div class="event" role="row">
