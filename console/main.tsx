@@ -1,6 +1,8 @@
 import { render } from 'preact';
+import { DEMO_MEMBER } from '../model/demo.ts';
 import { App } from './app.tsx';
-import { loadSession } from './store/session.ts';
+import { ownName } from './store/own-name.ts';
+import { loadSession, session } from './store/session.ts';
 import { followUser } from './store/user.ts';
 import { loadLanguage } from './text/text.ts';
 import { applyTheme } from './theme.ts';
@@ -15,4 +17,6 @@ import './styles/narrow.css';
 applyTheme();
 followUser();
 await Promise.all([loadLanguage(), loadSession()]);
+// The demo has a single user, so it does not ask for a display name.
+if (session.value?.member === DEMO_MEMBER) ownName.value ??= 'guest';
 render(<App />, document.body);

@@ -1,16 +1,19 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { hostname, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Client } from '../../client/client.ts';
 import { publishedKey } from '../../model/renderer-report.ts';
-import { rosterctlMain, rosterMain } from '../support/roster.ts';
+import { openTab, startChromium } from '../console/chromium.ts';
+import { findPeer } from '../support/peers.ts';
+import { rosterMain } from '../support/roster.ts';
 
-/**
- * `npm start` runs the store, services, registrator and renderer as a demonstration, and removes its files at the end.
- */
-it('roster dev updates a file when services start and stop, and cleans up at Ctrl-C', async () => {
+const chromium = findPeer('chromium');
+const READY = /Open the console at (\S+)/;
+
+/** Starts the demo, as `npm start` does. */
+function startDemo() {
   const child = spawn(process.execPath, [rosterMain, 'dev'], { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -24,47 +27,97 @@ it('roster dev updates a file when services start and stop, and cleans up at Ctr
     await expect.poll(() => output).toMatch(pattern);
     return pattern.exec(output)!;
   };
+  const kill = async () => {
+    child.kill('SIGKILL');
+    await gone;
+  };
+  return { child, gone, says, kill, output: () => output };
+}
+
+it('roster dev suggests commands that work in the order given, and cleans up at Ctrl-C', async () => {
+  const { child, gone, says, kill, output } = startDemo();
   try {
-    const [, file] = await says(/file written {2}(\S+)/);
+    const [, url] = await says(READY);
+    const [, file] = await says(/file rendered +(\S+)/);
     await says(/\| {3}server 127\.0\.0\.1:\d+; # web-1\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2/);
-    await says(/service up {8}web\/web-2 at 127\.0\.0\.1:\d+, tags: green/);
-    const [, pid] = await says(/kill (\d+)/);
-    const [, endpoint] = await says(/store {7}http:\/\/(\S+)/);
-    const client = new Client({ endpoints: [endpoint!] });
+    await says(/instance healthy +web\/web-2 at 127\.0\.0\.1:\d+, tags: green/);
+    const client = new Client({ endpoints: [new URL(url!).host] });
     const published = async () => {
-      const pair = await client.get(publishedKey(hostname(), 'upstreams.toml'));
+      const pair = await client.get(publishedKey('lb-1', 'upstreams.toml'));
       return JSON.parse(Buffer.from(pair?.value ?? '{}').toString());
     };
     await expect
       .poll(published)
       .toMatchObject({ state: 'ok', dest: file, output: expect.stringContaining('# web-2') })
       .finally(() => client.close());
-    // The configuration that it suggests to change.
-    const [, command] = await says(/npx rosterctl (.* config publish .*)/);
-    const args = command!.split(' ').map((word) => word.replaceAll('"', ''));
-    args.splice(args.indexOf('-m') + 1, 2, 'Try it');
-    expect(spawnSync(process.execPath, [rosterctlMain, ...args], { encoding: 'utf8' })).toMatchObject({
-      status: 0,
-      stdout: expect.stringContaining('for 1 of 2 programs (web-1)'),
-    });
-    await says(/configuration {5}web-1 now says "ahoy"/);
-    expect(output).not.toContain('web-2 now says');
-    const [, caller] = await says(/node (\S+greet\.mjs)/);
-    for (const id of ['greeter-1', 'greeter-2']) await says(new RegExp(`service up {8}greeter/${id}`));
-    const greet = () => spawnSync(process.execPath, [caller!], { encoding: 'utf8' }).stdout;
-    await expect.poll(greet).toMatch(/^(?:hello you, this is greeter-[12]\n){6}$/);
-    process.kill(Number(pid));
+
+    const [alias, ...commands] = [...output().matchAll(/^ {5}(\S.*)$/gm)].map(([, command]) => command!);
+    expect(alias).toMatch(/^alias rosterctl=/);
+    const runNext = (): string => {
+      const command = commands.shift();
+      const result = spawnSync('sh', ['-c', `${alias}\n${command}`], { encoding: 'utf8', cwd: tmpdir() });
+      expect(result.status, `${command}: ${result.stderr}`).toBe(0);
+      return result.stdout;
+    };
+    expect(runNext()).toMatch(/web-1\n127\.0\.0\.1:\d+\n.*web-2\n/);
+    // The canary.
+    expect(runNext()).toMatch(/1 of 2 \w+ \(web-1\)/);
+    await says(/config applied +web-1: greeting="ahoy"/);
+    expect(runNext()).toMatch(/^ahoy from web-1 .*\nhello from web-2 /);
+    expect(output()).not.toContain('web-2: greeting');
+    // The promotion.
+    runNext();
+    await says(/config applied +web-2: greeting="ahoy"/);
+    expect(runNext()).toMatch(/^ahoy from web-1 .*\nahoy from web-2 /);
+    // Stopping web-1.
+    runNext();
     await says(
-      /service failing {3}web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2\n\s+\| \}/,
+      /instance unhealthy +web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2\n\s+\| \}/,
     );
+    expect(runNext()).toMatch(/upstream web \{\n {2}server 127\.0\.0\.1:\d+; # web-2\n\}/);
+    expect(JSON.parse(runNext())).toMatchObject([{ Service: { ID: 'web-2' } }]);
+    expect(runNext()).toMatch(/^(?:hello world, this is greeter-[12]\n){6}$/);
+    expect(commands).toEqual([]);
+
     child.kill('SIGINT');
-    expect(await gone, output).toBe(0);
+    expect(await gone, output()).toBe(0);
     expect(existsSync(dirname(file!))).toBe(false);
   } finally {
-    child.kill('SIGKILL');
-    await gone;
+    await kill();
   }
 });
+
+it.skipIf(chromium === undefined)(
+  'the console of roster dev opens on a working fleet, without a name prompt',
+  async () => {
+    const browser = await startChromium(chromium!);
+    const { child, gone, says } = startDemo();
+    try {
+      const [, url] = await says(READY);
+      const { page, faults } = await openTab(browser, url!);
+      await page.getByRole('heading', { name: 'All services healthy' }).waitFor();
+      for (const name of ['Services 14', 'Rendered files 3']) await page.getByRole('heading', { name }).waitFor();
+      await page.getByRole('list', { name: 'Legend' }).waitFor();
+      expect(await page.getByLabel('Display name').count()).toBe(0);
+      const authors = async () => new Set(await page.locator('.people .what b').allTextContents());
+      await expect.poll(authors).toEqual(new Set(['alice', 'bob']));
+
+      // The agents apply overrides, and their writes are not listed as user activity.
+      await page.getByRole('link', { name: 'cart', exact: true }).click();
+      const row = page.getByRole('row', { name: 'app-2' });
+      await row.getByRole('button', { name: 'Drain…' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Drain', exact: true }).click();
+      await row.getByText('Drained').waitFor();
+      await page.getByRole('link', { name: 'Overview' }).click();
+      await expect.poll(authors).toEqual(new Set(['guest', 'alice', 'bob']));
+      expect(faults).toEqual([]);
+    } finally {
+      await browser.close();
+      child.kill('SIGINT');
+      await gone;
+    }
+  },
+);
 
 it.each([
   ['its terminal is closed', ['SIGKILL']],
@@ -87,7 +140,7 @@ it.each([
     output += text;
   });
   try {
-    await expect.poll(() => output).toContain('Try, in another terminal');
+    await expect.poll(() => output).toContain('Try these steps in another terminal');
     expect(readdirSync(folder)).toHaveLength(1);
     for (const signal of signals) child.kill(signal);
     await gone;

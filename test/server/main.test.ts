@@ -70,7 +70,7 @@ describe('roster', () => {
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: expect.stringMatching(
-        /^roster: cannot create a folder in \/nonexistent: ENOENT.*; set TMPDIR to a folder that can be written to\n$/,
+        /^roster: cannot create a directory in \/nonexistent: ENOENT.*; set TMPDIR to a writable directory\n$/,
       ),
     });
   });

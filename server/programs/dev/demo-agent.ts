@@ -1,11 +1,12 @@
-/** The agent of `roster dev`. It also answers programs that look for a Consul agent on this machine. */
+/** The agents of `roster dev`. The agent of this host also serves the Consul API. */
 import { hostname } from 'node:os';
 import { Client } from '../../../client/client.ts';
 import type { Credentials } from '../../../client/login.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { type RunningAgent, startAgent } from '../../../registrator/agent.ts';
+import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent.ts';
 import { sourcesOfApi } from '../../../registrator/command/api-flags.ts';
 import { openServers } from '../../../registrator/command/open-servers.ts';
+import { watchOverrides } from '../../../registrator/operate/overrides.ts';
 import type { ServiceChange } from '../../../registrator/service.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
 
@@ -24,8 +25,31 @@ export interface DemoAgentOptions {
   readonly onChange: (change: ServiceChange) => void;
 }
 
+type DemoAgent = Pick<RunningAgent, 'ready' | 'close'>;
+
+/** Starts the agent of a simulated host, which registers the services in the directory `files`. */
+export async function startSampleAgent(client: Client, host: string, files: string): Promise<DemoAgent> {
+  const { agent, close } = await startWithOverrides(client, {
+    hostname: host,
+    files,
+    layouts: LAYOUTS.map(parseLayout),
+  });
+  return { ready: agent.ready, close };
+}
+
+/** Overrides are how the console drains an instance or changes its weight. */
+async function startWithOverrides(client: Client, settings: AgentOptions) {
+  const agent = await startAgent(settings, { client });
+  const overrides = watchOverrides(client, agent, silentLogger);
+  const close = async (): Promise<void> => {
+    await overrides.close();
+    await agent.close();
+  };
+  return { agent, close };
+}
+
 /** Rejects if the port of the API is in use. */
-export async function startDemoAgent(options: DemoAgentOptions): Promise<Pick<RunningAgent, 'ready' | 'close'>> {
+export async function startDemoAgent(options: DemoAgentOptions): Promise<DemoAgent> {
   const { url, client, files, apiPort, onChange } = options;
   const flags = {
     api: [{ host: '127.0.0.1', port: apiPort }],
@@ -37,16 +61,16 @@ export async function startDemoAgent(options: DemoAgentOptions): Promise<Pick<Ru
   const api = sourcesOfApi(flags)!;
   const layouts = LAYOUTS.map(parseLayout);
   const settings = { hostname: hostname(), files, layouts, onChange, sources: Object.values(api) };
-  const agent = await startAgent(settings, { client });
+  const { agent, close: closeAgent } = await startWithOverrides(client, settings);
   const connect = (credentials: Credentials) => new Client({ endpoints: [url], ...credentials });
   const parts = { agent, api, store: client, connect, log: silentLogger };
   const closeServers = await openServers(flags, settings, parts).catch(async (error) => {
-    await agent.close();
+    await closeAgent();
     throw error;
   });
   const close = async (): Promise<void> => {
     await closeServers();
-    await agent.close();
+    await closeAgent();
   };
   return { ready: agent.ready, close };
 }

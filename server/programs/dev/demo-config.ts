@@ -1,21 +1,38 @@
-/** The configuration that the demo services follow, with its first release, so that others can be tried. */
-import type { Client } from '../../../client/client.ts';
+/** The configurations of the demo, each with a stable release, so that a canary can start right away. */
+import { Client } from '../../../client/client.ts';
 import { ClientStore } from '../../../client/model-store.ts';
 import { planEdits } from '../../../model/releases/plan.ts';
 import { commit, prepareRelease } from '../../../model/releases/publication.ts';
 import { ReleaseReader } from '../../../model/releases/reader.ts';
 
+/** The web service subscribes to this configuration. */
 export const CONFIGURATION = '/config/web/';
-const GREETING = 'hello';
+/** This configuration is rendered into a file. */
+export const CHECKOUT_CONFIGURATION = '/config/checkout/';
 
 export interface DemoOptions {
   readonly greeting?: string;
 }
 
+/** The authors are fictional. */
+const RELEASES = [
+  { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Initial settings', values: { pool: '10', timeout: '5s' } },
+  { prefix: CONFIGURATION, by: 'bob', message: 'Add the greeting', values: { greeting: 'hello' } },
+  { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Grow the pool for the sale', values: { pool: '25' } },
+];
+
 /** Must be called once, on a new store. */
-export async function publishFirst(client: Client): Promise<void> {
-  const store = new ClientStore(client);
-  const configuration = await new ReleaseReader(store).readConfiguration(CONFIGURATION);
-  const { changes } = planEdits(configuration, new Map([[`${CONFIGURATION}greeting`, GREETING]]));
-  await commit(store, prepareRelease(configuration, { changes, message: 'First release', by: 'roster dev' }));
+export async function publishReleases(url: string): Promise<void> {
+  for (const { prefix, by, message, values } of RELEASES) {
+    const client = new Client({ endpoints: [url], author: by });
+    try {
+      const store = new ClientStore(client, { reason: message });
+      const configuration = await new ReleaseReader(store).readConfiguration(prefix);
+      const edits = new Map(Object.entries(values).map(([name, value]) => [prefix + name, value]));
+      const { changes } = planEdits(configuration, edits);
+      await commit(store, prepareRelease(configuration, { changes, message, by }));
+    } finally {
+      client.close();
+    }
+  }
 }

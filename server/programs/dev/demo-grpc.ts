@@ -28,14 +28,16 @@ message Text { string text = 1; }
 const Text = message('demo.Text', { text: string(1) });
 const GREET = rpc('/demo.Greeter/Greet', Text, Text, { access: ANYONE });
 
-/** Returns a function that stops everything. Does nothing if the packages of gRPC are missing, as in an installed package. */
-export async function startDemoGrpc(
-  client: Client,
-  { folder, servicesDir }: Workspace,
-  say: (line: string) => void,
-): Promise<() => Promise<void>> {
+export interface DemoGrpc {
+  /** The path of a script that calls the service. */
+  readonly script: string;
+  readonly close: () => Promise<void>;
+}
+
+/** Returns undefined if the gRPC packages are missing, as in an installed package. */
+export async function startDemoGrpc(client: Client, { folder, servicesDir }: Workspace): Promise<DemoGrpc | undefined> {
   const packages = whereGrpcIs();
-  if (packages === undefined) return async () => {};
+  if (packages === undefined) return undefined;
   const greeters = await Promise.all(['greeter-1', 'greeter-2'].map(startGreeter));
   const definitions = greeters.map(
     ({ name, port }) => `[[service]]\nname = "greeter"\nid = "${name}"\nip = "127.0.0.1"\nport = ${port}\n`,
@@ -50,13 +52,15 @@ export async function startDemoGrpc(
   };
   await writeFile(join(folder, 'xds.json'), `${JSON.stringify(bootstrap, null, 2)}\n`);
   await writeFile(join(folder, 'greeter.proto'), SCHEMA);
-  const program = join(folder, 'greet.mjs');
-  await writeFile(program, callerOf(folder, packages));
-  say(`Or call a gRPC service by its name, xds:///greeter:\n  node ${program}\n`);
-  return async () => {
-    await xds.close();
-    await catalog.close();
-    for (const { close } of greeters) close();
+  const script = join(folder, 'greet.mjs');
+  await writeFile(script, callerOf(folder, packages));
+  return {
+    script,
+    async close() {
+      await xds.close();
+      await catalog.close();
+      for (const { close } of greeters) close();
+    },
   };
 }
 
@@ -98,7 +102,7 @@ async function startGreeter(name: string): Promise<{ name: string; port: number;
 
 /** The text of the program. People may read it, and take it as a beginning. */
 function callerOf(folder: string, packages: string): string {
-  return `// Calls the service greeter. gRPC finds its instances at the server in xds.json.
+  return `// Calls the greeter service. gRPC discovers its instances through the xDS server in xds.json.
 import { createRequire } from 'node:module';
 import { setTimeout } from 'node:timers/promises';
 
@@ -113,7 +117,7 @@ const { demo } = loadPackageDefinition(loadSync(${JSON.stringify(join(folder, 'g
 const client = new demo.Greeter('xds:///greeter', credentials.createInsecure());
 for (let i = 0; i < 6; i++) {
   await new Promise((done) => {
-    client.greet({ text: 'you' }, (error, reply) => done(console.log(error?.message ?? reply.text)));
+    client.greet({ text: 'world' }, (error, reply) => done(console.log(error?.message ?? reply.text)));
   });
   await setTimeout(100);
 }

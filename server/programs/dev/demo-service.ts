@@ -19,8 +19,8 @@ export async function runDemoService(env: NodeJS.ProcessEnv): Promise<void> {
   const client = connect({ endpoints: [store] });
   const config = await client.config<DemoOptions>(CONFIGURATION, { instance: name });
   config.on('change', ({ greeting }) => tell({ greeting }));
-  const server = createServer((request, response) => {
-    response.end(`${config.value.greeting} from ${name} (pid ${process.pid}), you asked for ${request.url}\n`);
+  const server = createServer((_request, response) => {
+    response.end(`${config.value.greeting} from ${name} (pid ${process.pid})\n`);
   });
   server.listen(Number(port), '127.0.0.1', () => tell({ port: (server.address() as { port: number }).port }));
 }

@@ -61,7 +61,7 @@ export class DemoServices {
         if ('port' in message) resolve(message.port);
         else this.#events.onGreeting(name, message.greeting);
       });
-      child.once('exit', () => reject(new Error(`demo service ${name} did not start`)));
+      child.once('exit', () => reject(new Error(`demo service ${name} failed to start`)));
       child.on('error', (error) => reject(new Error(`demo service ${name}: ${error.message}`)));
     });
     this.#services.set(name, { port, child });

@@ -1,26 +1,27 @@
 /**
- * `roster dev`: runs store, agent, renderer and two demo services in one process, and prints what happens. Stops
+ * `roster dev`: runs a store, agents and renderers in one process with demo services, and prints what happens. Stops
  * everything it started and removes its temporary directory.
  */
 
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { hostname } from 'node:os';
 import { Client } from '../../../client/client.ts';
+import { agentName } from '../../../client/own-name.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
-import { rpcs } from '../../../core/rpc/table.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
+import { DEMO_MEMBER } from '../../../model/demo.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
+import { NAME_KEY } from '../../../model/store-name.ts';
 import type { ServiceChange } from '../../../registrator/service.ts';
 import { createLogger } from '../../config/log.ts';
-import { isExecutable } from '../../config/package-files.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import { startServer } from '../serve/serve.ts';
-import { startDemoAgent } from './demo-agent.ts';
-import { CONFIGURATION, publishFirst } from './demo-config.ts';
+import { startDemoAgent, startSampleAgent } from './demo-agent.ts';
+import { publishReleases } from './demo-config.ts';
 import { startDemoGrpc } from './demo-grpc.ts';
 import { DemoServices } from './demo-services.ts';
+import { formatSteps } from './demo-steps.ts';
 import { createWorkspace, type Workspace, writeDefinition } from './workspace.ts';
 
 const PREFERRED_PORT = 2379;
@@ -55,6 +56,8 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   const url = `http://127.0.0.1:${port}`;
   const flags = readServeFlags(
     [
+      '--name',
+      DEMO_MEMBER,
       '--data-dir',
       workspace.dataDir,
       '--listen-client-urls',
@@ -73,59 +76,79 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   const server = await startServer(flags, createLogger({ level: 'warn', format: 'console' }));
   closers.push(() => server.stop());
 
-  const client = new Client({ endpoints: [url] });
+  // The console lists changes by any other author as user activity.
+  const client = new Client({ endpoints: [url], author: agentName('registrator') });
   closers.push(async () => client.close());
-  await publishFirst(client);
+  await client.put(NAME_KEY, 'demo');
+  await publishReleases(url);
   const demo = new DemoServices(SERVICES, url, {
-    onExit: (name) => tell(`service gone      ${name} has ended`),
-    onGreeting: (name, greeting) => tell(`configuration     ${name} now says ${JSON.stringify(greeting ?? null)}`),
+    onExit: (name) => tell(`process exited      ${name}`),
+    onGreeting: (name, greeting) => tell(`config applied      ${name}: greeting=${JSON.stringify(greeting ?? null)}`),
   });
   closers.push(() => demo.close());
   for (const name of Object.keys(SERVICES)) await demo.start(name);
   await writeDefinition(workspace, demo.list());
 
-  introduce(say, url, workspace);
-  if (port !== PREFERRED_PORT) say(`Port ${PREFERRED_PORT} is in use, so this store is on port ${port}.\n`);
+  const grpc = await startDemoGrpc(client, workspace);
+  if (grpc !== undefined) closers.push(grpc.close);
 
-  let rendered = () => {};
-  const firstServices = new Promise<void>((resolve) => {
-    rendered = resolve;
-  });
-  // The console shows the state of the template.
-  const publisher = new Publisher(client, { node: hostname(), withOutput: true, log: silentLogger });
-  closers.push(() => publisher.close());
-  const renderer = new Renderer(client, {
-    confDir: workspace.confDir,
-    log: silentLogger,
-    publisher,
-    hooks: {
-      onRender({ dest, revision, keys }) {
-        void show(tell, say, dest, revision).then(keys.length > 0 ? rendered : undefined);
-      },
-      onFailure: ({ stage, message }) => tell(`${stage} failed  ${message}`),
-    },
-  });
-  const rendererStop = new AbortController();
-  const rendering = renderer.run({ mode: 'watch', intervalMs: RECONCILE_INTERVAL_MS }, rendererStop.signal);
-  closers.push(() => {
-    rendererStop.abort();
-    return rendering;
-  });
+  introduce(say, url, workspace);
+  if (port !== PREFERRED_PORT) say(`Port ${PREFERRED_PORT} is in use, so the demo listens on port ${port}.\n`);
 
   const apiPort = await choosePort(CONSUL_PORT);
   const onChange = (change: ServiceChange) => tell(describe(change));
   const agent = await startDemoAgent({ url, client, files: workspace.servicesDir, apiPort, onChange });
   closers.push(() => agent.close());
-  await agent.ready;
+  const registered = [agent.ready];
+  for (const { host, files } of workspace.agents) {
+    const sample = await startSampleAgent(client, host, files);
+    closers.push(() => sample.close());
+    registered.push(sample.ready);
+  }
+  await Promise.race([Promise.all(registered), stopped(signal)]);
+
+  let rendered = () => {};
+  const firstServices = new Promise<void>((resolve) => {
+    rendered = resolve;
+  });
+  const rendererClient = new Client({ endpoints: [url], author: agentName('confd') });
+  closers.push(async () => rendererClient.close());
+  const rendering = workspace.renderers.map(({ host, confDir }) => {
+    // The console shows the state of the templates.
+    const publisher = new Publisher(rendererClient, { node: host, withOutput: true, log: silentLogger });
+    closers.push(() => publisher.close());
+    const renderer = new Renderer(rendererClient, {
+      confDir,
+      log: silentLogger,
+      publisher,
+      hooks: {
+        onRender({ dest, revision, keys }) {
+          if (dest !== workspace.upstreams) return;
+          void show(tell, say, dest, revision).then(keys.length > 0 ? rendered : undefined);
+        },
+        onFailure: ({ stage, message }) => tell(`${stage} failed  ${message}`),
+      },
+    });
+    const stop = new AbortController();
+    const running = renderer.run({ mode: 'watch', intervalMs: RECONCILE_INTERVAL_MS }, stop.signal);
+    closers.push(() => {
+      stop.abort();
+      return running;
+    });
+    return running;
+  });
+
   // Suggests commands only once the first services are in the rendered file.
   await Promise.race([firstServices, stopped(signal)]);
-  suggest(say, { url, consulPort: apiPort }, workspace, demo);
-  closers.push(await startDemoGrpc(client, workspace, say));
+  const { upstreams } = workspace;
+  say(`\n${formatSteps({ url, consulPort: apiPort, upstreams, services: demo.list(), grpcClient: grpc?.script })}\n`);
+  if (process.stdin.isTTY) say('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
+  say(`Open the console at ${url}/console/\n`);
   closers.push(toggleByKeys(demo, tell));
 
-  const failure = await Promise.race([stopped(signal), server.ended, rendering]);
+  const failure = await Promise.race([stopped(signal), server.ended, ...rendering]);
   if (failure instanceof Error) throw failure;
-  say('\nstopping');
+  say('\nStopping the demo.');
 }
 
 function stopped(signal: AbortSignal): Promise<undefined> {
@@ -136,58 +159,33 @@ function stopped(signal: AbortSignal): Promise<undefined> {
 }
 
 function introduce(say: Say, url: string, workspace: Workspace): void {
-  say(`Console: ${url}/console/
+  say(`Roster demo: a store, agents and renderers in one process. The web service has two
+real instances; services tagged "sample" and their hosts are simulated.
+Press Ctrl-C to stop the demo and remove its files.
 
-Roster: store, agent, renderer and two demo services in one process. Ctrl-C stops them and removes all files.
-
-  store       ${url}   etcd's v3 API, gRPC and JSON
+  console     ${url}/console/
+  etcd API    ${url}
   services    ${workspace.definition}
   template    ${workspace.template}
-  file        ${workspace.upstreams}
+  output      ${workspace.upstreams}
 `);
 }
+
+const STATE_NAMES: Readonly<Record<string, string>> = { up: 'healthy', failing: 'unhealthy' };
 
 /** The changes are those of the `json` layout, which also has services that are not healthy. */
 function describe({ kind, service }: ServiceChange): string {
   const { name, id, state, tags } = service;
-  const health = kind === 'down' ? 'removed' : state;
-  return `service ${health.padEnd(8)}  ${name}/${id} at ${formatEndpoint(service)}, tags: ${tags.join(', ') || 'none'}`;
+  const health = kind === 'down' ? 'removed' : (STATE_NAMES[state] ?? state);
+  const tagList = tags.length === 0 ? '' : `, tags: ${tags.join(', ')}`;
+  return `instance ${health.padEnd(9)}  ${name}/${id} at ${formatEndpoint(service)}${tagList}`;
 }
 
 async function show(tell: Say, say: Say, dest: string, revision: number): Promise<void> {
   // The next change may have replaced or removed the file already; it prints its own message.
   const text = await readFile(dest, 'utf8').catch(() => '');
-  tell(`file written  ${dest} at revision ${revision}`);
+  tell(`file rendered       ${dest} at revision ${revision}`);
   say(text.trimEnd().replace(/^/gm, '          | '));
-}
-
-function suggest(
-  say: Say,
-  { url, consulPort }: { url: string; consulPort: number },
-  workspace: Workspace,
-  demo: DemoServices,
-): void {
-  const [first] = demo.list();
-  const endpoint = url.replace('http://', '');
-  const rosterctl = isExecutable() ? 'rosterctl' : 'npx rosterctl';
-  say(`
-Try, in another terminal:
-  kill ${first!.pid}                         stop ${first!.name}: its check fails, and the file is updated
-  cat ${workspace.upstreams}
-  npx rosterctl --endpoints ${endpoint} config publish ${CONFIGURATION} greeting=ahoy -m "Try it" --canary instance=${first!.name}
-  ${rosterctl} --endpoints ${endpoint} get --prefix /services/
-  ${rosterctl} --endpoints ${endpoint} get --prefix /catalog/    tags and health
-  ETCDCTL_API=3 etcdctl --endpoints ${endpoint} put /services/web/by-hand 127.0.0.1:8000
-  curl ${url}${rpcs.range.http[0]} -d '{"key":"Lw==","range_end":"MA=="}'
-  curl ${url}/health; curl ${url}/metrics
-  curl 127.0.0.1:${consulPort}/v1/catalog/service/web    for programs that use Consul
-${
-  process.stdin.isTTY
-    ? `Or press ${Object.keys(SERVICES)
-        .map((name, i) => `${i + 1} (stop or start ${name})`)
-        .join(', ')}.\n`
-    : ''
-}`);
 }
 
 /** On a terminal, the digit keys stop and start the services. Returns a function that restores the terminal. */

@@ -1,0 +1,43 @@
+/** Sample services on simulated hosts. Nothing listens at their addresses, so they have no health checks. */
+import { CHECKOUT_CONFIGURATION } from './demo-config.ts';
+
+/** The addresses are reserved for documentation (RFC 5737). */
+export const SAMPLE_HOSTS = [
+  { name: 'app-1', ip: '192.0.2.11', zone: 'a' },
+  { name: 'app-2', ip: '192.0.2.12', zone: 'b' },
+  { name: 'app-3', ip: '192.0.2.13', zone: 'c' },
+] as const;
+
+/** The number of instances of each service, one per host. */
+const SAMPLE_SERVICES = {
+  accounts: 3,
+  auth: 3,
+  billing: 2,
+  cart: 3,
+  checkout: 3,
+  images: 2,
+  inventory: 3,
+  mailer: 2,
+  orders: 3,
+  payments: 3,
+  search: 3,
+  shipping: 2,
+};
+const FIRST_PORT = 8001;
+
+/** Returns the service definitions of the host at `index` in {@link SAMPLE_HOSTS}. */
+export function formatSampleServices(index: number): string {
+  const { ip, zone } = SAMPLE_HOSTS[index]!;
+  const entries = Object.entries(SAMPLE_SERVICES).flatMap(([name, instances], i) => {
+    if (index >= instances) return [];
+    const reads = name === 'checkout' ? `reads = ["${CHECKOUT_CONFIGURATION}"]\n` : '';
+    return `[[service]]
+name = "${name}"
+ip = "${ip}"
+port = ${FIRST_PORT + i}
+tags = ["sample"]
+attrs = { zone = "${zone}" }
+${reads}`;
+  });
+  return entries.join('\n');
+}

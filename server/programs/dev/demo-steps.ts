@@ -1,0 +1,60 @@
+/** The commands that `roster dev` suggests. Each step must work after the previous ones. */
+import { join } from 'node:path';
+import { rosterCommand } from '../../config/package-files.ts';
+import { CONFIGURATION } from './demo-config.ts';
+import type { DemoService } from './demo-services.ts';
+
+export interface StepOptions {
+  /** The store. */
+  readonly url: string;
+  readonly consulPort: number;
+  /** The rendered upstream file. */
+  readonly upstreams: string;
+  readonly services: readonly DemoService[];
+  /** The gRPC client; undefined if the gRPC packages are not installed. */
+  readonly grpcClient: string | undefined;
+}
+
+type Step = readonly [title: string, ...commands: string[]];
+
+const quote = (word: string): string => (/^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+
+/** Explanations have their own lines, because interactive zsh does not accept comments. */
+export function formatSteps({ url, consulPort, upstreams, services, grpcClient }: StepOptions): string {
+  const [first, second] = services as readonly [DemoService, DemoService];
+  const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
+  const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quote).join(' ');
+  const steps: Step[] = [
+    [
+      'Point rosterctl at the demo, and list the web instances.',
+      `alias rosterctl=${quote(rosterctl)}`,
+      'rosterctl get --prefix /services/web/',
+    ],
+    [
+      `Release a new greeting as a canary. Only ${first.name} receives it.`,
+      `rosterctl config publish ${CONFIGURATION} greeting=ahoy -m "New greeting" --canary instance=${first.name}`,
+      callBoth,
+    ],
+    ['Promote the canary to all instances.', `rosterctl config publish ${CONFIGURATION}@2`, callBoth],
+    [
+      `Stop ${first.name}. Its health check fails, and Roster removes it from the nginx upstream.`,
+      `kill ${first.pid}`,
+      `cat ${quote(upstreams)}`,
+    ],
+    [
+      'Find the healthy instance through the Consul API.',
+      `curl '127.0.0.1:${consulPort}/v1/health/service/web?passing'`,
+    ],
+  ];
+  if (grpcClient !== undefined) {
+    steps.push(['Call a gRPC service by its name, xds:///greeter.', `node ${quote(grpcClient)}`]);
+  }
+  const blocks = steps.map(([title, ...commands], i) => [`${i + 1}. ${title}`, ...commands].join('\n     '));
+  return `Try these steps in another terminal:\n\n${blocks.join('\n\n')}`;
+}
+
+/** Not `npx rosterctl`, which outside this package's directory would ask npm for a package of that name. */
+function findRosterctl(): string[] {
+  const [, main] = rosterCommand();
+  return main === undefined ? ['rosterctl'] : ['node', join(main, '../../ctl/main.js')];
+}
