@@ -11,17 +11,27 @@ export const SAMPLE_HOSTS = [
 /** The number of instances of each service, one per host. */
 const SAMPLE_SERVICES = {
   accounts: 3,
+  analytics: 2,
   auth: 3,
   billing: 2,
   cart: 3,
+  catalog: 3,
   checkout: 3,
+  coupons: 2,
+  gateway: 3,
   images: 2,
   inventory: 3,
+  invoices: 2,
+  ledger: 3,
   mailer: 2,
   orders: 3,
   payments: 3,
+  pricing: 3,
+  reviews: 2,
   search: 3,
+  sessions: 3,
   shipping: 2,
+  webhooks: 2,
 };
 const FIRST_PORT = 8001;
 

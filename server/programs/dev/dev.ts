@@ -122,9 +122,9 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
       log: silentLogger,
       publisher,
       hooks: {
-        onRender({ dest, revision, keys }) {
+        onRender({ dest, revision }) {
           if (dest !== workspace.upstreams) return;
-          void show(tell, say, dest, revision).then(keys.length > 0 ? rendered : undefined);
+          void show(tell, say, dest, revision).then(rendered);
         },
         onFailure: ({ stage, message }) => tell(`${stage} failed  ${message}`),
       },
@@ -140,6 +140,7 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
 
   // Suggests commands only once the first services are in the rendered file.
   await Promise.race([firstServices, stopped(signal)]);
+  if (signal.aborted) return;
   const { upstreams } = workspace;
   say(`\n${formatSteps({ url, consulPort: apiPort, upstreams, services: demo.list(), grpcClient: grpc?.script })}\n`);
   if (process.stdin.isTTY) say('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
