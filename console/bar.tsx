@@ -2,17 +2,16 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { Later } from './parts/later.tsx';
 import { Menu } from './parts/menu.tsx';
 import { address, go } from './route.ts';
 import { SCREENS, type ScreenEntry } from './screens.ts';
-import { shown } from './store/bytes.ts';
 import { current, state } from './store/live.ts';
 import { ownName } from './store/own-name.ts';
-import { isRoot, type KeyRange, readable, writable } from './store/permissions.ts';
 import { session } from './store/session.ts';
 import { storeName } from './store/store-name.ts';
 import { logout } from './store/user.ts';
-import { count, list, t, time } from './text/text.ts';
+import { count, t, time } from './text/text.ts';
 import { followTrouble, trouble } from './trouble.ts';
 
 export function Bar({ screen }: { screen: ScreenEntry }): JSX.Element {
@@ -77,33 +76,12 @@ function liveState(): readonly [look: '' | 'warn' | 'bad', text: ComponentChildr
   return ['', t(state.value === 'connecting' ? 'Connecting' : 'Live')];
 }
 
-/** Ranges that the menu names. */
-const NAMED_MAX = 3;
-
-function rangesText(ranges: readonly KeyRange[]): string {
-  const names = ranges.slice(0, NAMED_MAX).map(({ from, prefix }) => (prefix === '' ? t('all keys') : shown(from)));
-  const more = ranges.length - names.length;
-  return list([...names, ...(more > 0 ? [t('{n} more', { n: more })] : [])]);
-}
-
-/** `ana, may change /config/prod/` */
-function userText(): string {
-  const { user, auth, readOnly } = session.value!;
-  const name = user ?? (ownName.value || t('Anonymous'));
-  if (isRoot() && auth && readOnly === null) return t('{name} has full access', { name });
-  if (writable.value.length > 0)
-    return t('{name} has write access to {keys}', { name, keys: rangesText(writable.value) });
-  if (readable.value.length > 0)
-    return t('{name} has read access to {keys}', { name, keys: rangesText(readable.value) });
-  return t('{name} has no access to any keys', { name });
-}
-
 function UserMenu(): JSX.Element {
   const user = session.value?.user ?? undefined;
   const name = user ?? (ownName.value || t('Settings'));
   return (
     <Menu title={<span class="clip">{name}</span>} look="me">
-      <p class="soft">{userText()}</p>
+      <Later load={async () => (await import('./user-summary.tsx')).UserSummary} />
       <button type="button" onClick={openHelp}>
         {t('Settings and shortcuts')}
       </button>

@@ -211,7 +211,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await button('Select keys…').click();
     await page.getByRole('treeitem', { name: 'port', exact: true, selected: true }).click();
     await page.keyboard.press('ArrowUp');
-    await page.keyboard.press('Space used');
+    await page.keyboard.press('Space');
     await page.getByText('2 selected').waitFor();
     await button('Delete…').click();
     const question = page.getByRole('dialog', { name: 'Delete 3 keys?' });
@@ -248,7 +248,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
 
   it('opens a found key on a phone with the focus on its title', async () => {
     const phone = await openTab(browser, url('keys'), { viewport: { width: 390, height: 844 } });
-    await phone.page.getByRole('button', { name: 'Skip' }).click();
+    await phone.page.getByRole('button', { name: 'Skip', exact: true }).click();
     await phone.page.getByLabel('Search keys and values').fill('windows app');
     await phone.page.getByRole('link', { name: '/app/windows' }).click();
     await phone.page.getByRole('heading', { name: '/app/windows' }).waitFor();

@@ -73,7 +73,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await page.getByLabel('Prefix').fill('/config/web');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
     await title('Release 1 is stable, running on 3/3 instances.');
-    await page.getByRole('row', { name: /1 First release stable ann/ }).waitFor();
+    await page.getByRole('row', { name: /1 First release \(stable\) ann/ }).waitFor();
   });
 
   it('a save of a key is a release with a reason, and all programs get it', async () => {
@@ -156,12 +156,12 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await dialog().getByText('Also overwrite drifted keys: pool').waitFor();
     await page.keyboard.press('Tab');
     await page.getByRole('checkbox').focus();
-    await page.keyboard.press('Space used');
+    await page.keyboard.press('Space');
     await page.getByLabel('Reason').focus();
     await page.keyboard.type('Too much');
     await page.keyboard.press('Enter');
     await title('Release 5 is stable, running on 3/3 instances.');
-    await page.getByRole('row', { name: /5 Too much rollback to release 1, stable/ }).waitFor();
+    await page.getByRole('row', { name: /5 Too much \(rollback to release 1, stable\)/ }).waitFor();
     expect(poolsOf()).toEqual([10, 10, 10]);
   });
 

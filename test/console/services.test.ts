@@ -128,11 +128,11 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
 
   it('shows the weight of an instance, and changes it with a reason', async () => {
     await open('services/shop');
-    await button('Edit weight on host-7 (currently 5)').click();
+    await button('Edit weight on host-7, currently 5').click();
     await page.getByLabel('Weight (leave blank').fill('3');
     await page.getByLabel('Reason').fill('slow disk');
     await inDialog('Save').click();
-    await button('Edit weight on host-7 (currently 3)').waitFor();
+    await button('Edit weight on host-7, currently 3').waitFor();
     expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ weight: 3 });
     await page.getByText('Set weight on host-7 to 3').waitFor();
     await page.getByText('“slow disk”').waitFor();

@@ -63,7 +63,7 @@ function Host({ row: { host, files, rows, height }, gap }: { row: HostRow; gap: 
 function Loaded({ files }: { files: readonly RenderedFile[] }): JSX.Element | null {
   const old = files.find(({ state, writtenAt }) => state === 'failed' && writtenAt !== undefined);
   if (old !== undefined)
-    return <span class="warn">{t('Stale: last updated {time}', { time: moment(old.writtenAt!) })}</span>;
+    return <span class="warn">{t('Stale: updated {time}', { time: moment(old.writtenAt!) })}</span>;
   const times = files.flatMap(({ reloadedAt }) => reloadedAt ?? []);
   return times.length === 0 ? null : (
     <span class="soft">{t('reloaded {time}', { time: moment(Math.max(...times)) })}</span>

@@ -36,7 +36,7 @@ function useLater<T>(load: () => Promise<T>): T | undefined {
   return loaded;
 }
 
-const loadPeople = () => import('./people.tsx');
+const loadPeople = () => import('./deferred.ts');
 
 function Overview(): JSX.Element {
   const [worst, ...others] = problems.value;

@@ -12,7 +12,7 @@ import { count, number, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
 import { type Layout, layoutOf } from './layout.ts';
 import { Spine } from './spine.tsx';
-import { Marks, Wires } from './wires.tsx';
+import { Wires } from './wires.tsx';
 
 export function Road(): JSX.Element {
   const all = services.value;
@@ -22,7 +22,7 @@ export function Road(): JSX.Element {
     <div class={isStuck ? 'road stuck' : 'road'}>
       <section aria-labelledby="road-services">
         <ServiceHeads all={all} since={isStuck ? quorum.value?.since : undefined} />
-        <Marks services={all} />
+        <Later load={async () => (await import('./deferred.ts')).Marks} />
         {all.length === 0 ? <NoServices /> : <Wires layout={layout} />}
       </section>
       <section class="store" aria-labelledby="road-store">
@@ -35,7 +35,7 @@ export function Road(): JSX.Element {
         <FileHeads layout={layout} />
         <Hosts layout={layout} />
       </section>
-      <Later load={async () => (await import('./legend.tsx')).Legend} />
+      <Later load={async () => (await import('./deferred.ts')).Legend} />
     </div>
   );
 }

@@ -71,32 +71,3 @@ function reasonOf({ instances }: Service, { why, title }: Problem): string {
   const text = t('{n} of {all} unhealthy', { n: failing, all: instances.length });
   return why === '' ? text : t('{what}: {why}', { what: text, why });
 }
-
-/** Columns that are still told apart on a phone. */
-const COLUMNS_MAX = 60;
-const COLUMN = 8;
-const MARK = 7;
-/** Marks in a column. */
-const MARKS_MAX = 10;
-
-/** All instances at a glance, one column for each service; for a phone, where the wires have no room. */
-export function Marks({ services }: { services: readonly Service[] }): JSX.Element | null {
-  if (services.length === 0 || services.length > COLUMNS_MAX) return null;
-  const highest = Math.min(MARKS_MAX, Math.max(...services.map(({ instances }) => instances.length)));
-  const height = highest * MARK + 6;
-  const width = Math.max(services.length, 40) * COLUMN;
-  return (
-    <svg class="sky" viewBox={`0 0 ${width} ${height}`} aria-hidden="true">
-      {services.map(({ name, instances }, i) => (
-        <path
-          key={name}
-          class={instances.every(({ state }) => state === 'failing') ? 'x' : undefined}
-          d={instances
-            .slice(0, MARKS_MAX)
-            .map((_, j) => `M${i * COLUMN + 1} ${height - 3 - j * MARK}h5`)
-            .join('')}
-        />
-      ))}
-    </svg>
-  );
-}

@@ -90,7 +90,7 @@ function describeRelease({ number, record }: PastRelease, state: ReleasedState):
   if (number === getCanaryRelease(state)) notes.push(t('in canary'));
   else if (number === state.record.release) notes.push(t('stable'));
   else if (ended === 'back' && some && all) notes.push(t('canary on {some} of {all}, aborted', { some, all }));
-  return notes.join(', ');
+  return notes.length === 0 ? '' : `(${notes.join(', ')})`;
 }
 
 /** Up and down move between the releases. */

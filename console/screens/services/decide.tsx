@@ -50,7 +50,9 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
       onClose={onClose}
     >
       {kind === 'stop' ? <How decision={decision} onChoose={setDecision} /> : null}
-      {kind === 'use' ? <p class="soft">{t('A resumed instance receives traffic as soon as it is healthy.')}</p> : null}
+      {kind === 'use' ? (
+        <p class="soft named">{t('A resumed instance receives traffic as soon as it is healthy.')}</p>
+      ) : null}
       {kind === 'weight' ? (
         <label class="typed">
           {t('Weight (leave blank for the default)')}

@@ -175,7 +175,7 @@ function Weight({ instance, weight, isOdd, onAsk, isOff }: WeightProps): JSX.Ele
     <button
       type="button"
       class={look}
-      aria-label={t('Edit weight on {place} (currently {weight})', { place: placeOf(instance), weight })}
+      aria-label={t('Edit weight on {place}, currently {weight}', { place: placeOf(instance), weight })}
       onClick={() => onAsk({ kind: 'weight', instances: [instance] })}
     >
       {number(weight)}

@@ -107,7 +107,7 @@ function State({ name, service, onAsk }: StateProps): JSX.Element {
 function wellText(all: number, up: number): string {
   if (all === 0) return t('No instances are registered.');
   if (up < all)
-    return t('Available: {up} of {instances}.', { up, instances: count(all, '{n} instance', '{n} instances') });
+    return t('{up} of {instances} available.', { up, instances: count(all, '{n} instance', '{n} instances') });
   return all === 1 ? t('The only instance is healthy.') : t('All {n} instances are healthy.', { n: all });
 }
 

@@ -63,7 +63,7 @@ export const overview: Readonly<Record<string, string>> = {
   'No renderers are reporting files.': '暂无渲染器上报文件。',
   'Enable reporting': '启用上报',
   '{n} more hosts': '另有 {n} 台主机',
-  'Stale: last updated {time}': '已过时：上次更新于 {time}',
+  'Stale: updated {time}': '过时版本：{time}',
   'reloaded {time}': '重新加载于 {time}',
   'Update failed': '更新失败',
   Drifted: '配置漂移',

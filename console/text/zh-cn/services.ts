@@ -1,7 +1,7 @@
 /** The screen Services. A part between two `*` is marked. */
 export const services: Readonly<Record<string, string>> = {
   'No instances are registered.': '没有已注册的实例。',
-  'Available: {up} of {instances}.': '{instances}中有 {up} 个可用。',
+  '{up} of {instances} available.': '{instances}中有 {up} 个可用。',
   'The only instance is healthy.': '唯一的实例状态健康。',
   'All {n} instances are healthy.': '全部 {n} 个实例均健康。',
   Tags: '标签',
@@ -45,7 +45,7 @@ export const services: Readonly<Record<string, string>> = {
   Since: '起始时间',
   Details: '详情',
   Actions: '操作',
-  'Edit weight on {place} (currently {weight})': '编辑 {place} 的权重（当前为 {weight}）',
+  'Edit weight on {place}, currently {weight}': '编辑 {place} 的权重，当前为 {weight}',
   Unhealthy: '不健康',
   Invalid: '无效',
   'Invalid record': '记录无效',
