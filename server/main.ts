@@ -39,8 +39,8 @@ Run roster COMMAND --help to list a command's flags.
 
 const devHelp = `usage: roster dev
 
-Starts a single-member cluster, an agent, a renderer, and two demo services in
-one process and prints their activity. Takes no flags. Press Ctrl-C to stop.
+Runs a demo with a single-member cluster, agents, renderers and sample services,
+and prints their activity. Takes no flags. Press Ctrl-C to stop.
 
 The cluster listens on port 2379, or on a free port if 2379 is in use. All files
 are kept in a temporary directory under $TMPDIR (default: /tmp), which is
