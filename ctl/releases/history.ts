@@ -12,19 +12,23 @@ import { shownWho, wrapped } from '../past/history-table.ts';
 import { shortTime } from '../past/time.ts';
 import { shownKey } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
-import { hasReleases, loadConfiguration, openReader } from './releases.ts';
+import { describeSource, hasReleases, loadConfiguration, openReader } from './releases.ts';
 
 interface Row {
   readonly release: number;
   readonly author: Author;
   readonly message: string;
   readonly again: number | undefined;
+  /** Describes the release that this one republishes; '' for none. */
+  readonly source: string;
   readonly current: boolean;
   /** For whom it is or was; '' for everyone. */
   readonly only: string;
 }
 
 const GAP = '  ';
+/** If the other columns leave less room than this, each message goes under its row. */
+const MESSAGE_MIN = 20;
 
 /** Returns false, and prints nothing, if the prefix has no releases, or the user may not read them. */
 export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
@@ -41,6 +45,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     found.map(({ creation }) => ({ key: creation.key, mod_revision: creation.modRevision })),
     context.call,
   );
+  const records = new Map(found.map(({ number, record }) => [number, record]));
   const rows = found.map(({ number: release, record }, i): Row => {
     const { message, by, at, again, canary = '', ended } = record;
     const known = authors[i]!;
@@ -49,7 +54,8 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     const current = release === getStableRelease(configuration);
     const isCanary = getCanaryRelease(configuration) === release;
     const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isCanary ? '' : ', ended'}`;
-    return { release, author: author as Author, message, again, current, only };
+    const source = again === undefined ? '' : describeSource(again, records.get(again));
+    return { release, author: author as Author, message, again, source, current, only };
   });
   const drifted = findDrift(configuration);
   if (context.globals.format === 'json') printJson(context, prefix, rows, drifted);
@@ -69,15 +75,16 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
   const start = (row: readonly string[]) =>
     row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
-  const indent = start(['', '', '', '']);
-  context.print(`${start(head)}MESSAGE`);
-  for (const [i, { message, again }] of rows.entries()) {
-    const why = [message, again === undefined ? '' : `(rollback to release ${again})`]
-      .filter((text) => text !== '')
-      .join(' ');
-    const [first = '', ...more] = wrapped(why, Math.max(widthOf(context) - indent.length, 12));
-    context.print((start(cells[i]!) + first).trimEnd());
-    for (const line of more) context.print(indent + line);
+  const width = widthOf(context);
+  const messageColumn = start(head).length;
+  const isBeside = width - messageColumn >= MESSAGE_MIN;
+  const indent = ' '.repeat(isBeside ? messageColumn : widths[0]! + 2 * GAP.length);
+  context.print(isBeside ? `${start(head)}MESSAGE` : start(head).trimEnd());
+  for (const [i, { message, source }] of rows.entries()) {
+    const lines = wrapped(`${message} ${source}`.trim(), Math.max(width - indent.length, MESSAGE_MIN));
+    const beside = isBeside ? (lines.shift() ?? '') : '';
+    context.print((start(cells[i]!) + beside).trimEnd());
+    for (const line of lines) context.print(indent + line);
   }
   context.print('');
   if (drifted.length > 0) context.print(`Drift (changed outside a release): ${drifted.map(shownKey).join(', ')}`);

@@ -3,13 +3,14 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import type { CanarySelection } from '../../model/releases/canary.ts';
 import type { Change, Plan } from '../../model/releases/plan.ts';
+import type { Release } from '../../model/releases/release.ts';
 import { showConflicts } from '../apply/conflicts.ts';
 import type { Context } from '../context.ts';
 import { keyJson } from '../output/text.ts';
 import { changeJson, changeLines, shownKey } from '../state/change-text.ts';
 import type { Change as PairChange } from '../state/changes.ts';
 import { DIFFERS, plural, widthOf } from '../state/plan.ts';
-import { toPair } from './releases.ts';
+import { describeSource, toPair } from './releases.ts';
 
 export interface PrintFlags {
   keysOnly?: boolean;
@@ -20,7 +21,7 @@ export interface PrintFlags {
 export type Outcome =
   | { kind: 'unchanged'; release: number }
   /** `keys`: number of keys, for a release without changes. */
-  | { kind: 'stable'; release: number; plan: Plan; keys: number; again: number | undefined }
+  | { kind: 'stable'; release: number; plan: Plan; keys: number; source: Release | undefined }
   | { kind: 'canary'; release: number; plan: Plan; selection: CanarySelection; stable: number }
   | { kind: 'aborted'; release: number; canary: number };
 
@@ -73,8 +74,8 @@ function linesOf(prefix: string, outcome: Outcome): string[] {
   if (kind === 'aborted')
     return [`Aborted the canary for release ${outcome.canary}. Release ${release} is active for all instances.`];
   if (kind === 'stable') {
-    const { plan, keys, again } = outcome;
-    const same = again === undefined ? '' : ` (rollback to release ${again})`;
+    const { plan, keys, source } = outcome;
+    const same = source === undefined ? '' : ` ${describeSource(source.number, source.record)}`;
     const isUnchanged = plan.changes.length === 0 && keys > 0 && same === '';
     const what = isUnchanged ? `: ${plural(keys, 'key')}, no changes` : ' to all instances';
     // A mistyped prefix shows.

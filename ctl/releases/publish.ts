@@ -120,7 +120,7 @@ export async function publishDraft(
   const release = getNextRelease(configuration);
   if (canary === undefined) {
     if (!(await commit(store, prepareRelease(configuration, draft)))) return undefined;
-    return { kind: 'stable', release, plan, keys: configuration.entries.size, again: draft.source?.number };
+    return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
   }
   assertCanaryAllowed(configuration);
   const selection = await resolveSelector(context, configuration, release, canary);
@@ -145,7 +145,7 @@ async function advanceCanary(
   }
   if (flags.canary === undefined) {
     if (!(await commit(store, preparePromotion(state, record, plan.changes)))) return undefined;
-    return { kind: 'stable', release, plan, keys: 0, again: undefined };
+    return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
   const selection = await resolveSelector(context, state, release, flags.canary);
   if (!(await commit(store, prepareRetarget(state, record, selection, lease)))) return undefined;

@@ -92,3 +92,9 @@ export function pairsOf(release: ReleaseRecord, prefix: ByteString): KeyValue[] 
 export function toPair(key: ByteString, value: ByteString): KeyValue {
   return { ...defaults(KeyValueType), key, value: fromByteString(value) };
 }
+
+/** Labels a release that republishes release `number`. Only a return to a formerly stable release is a rollback. */
+export function describeSource(number: number, record: ReleaseRecord | undefined): string {
+  const wasStable = record !== undefined && (record.canary === undefined || record.ended === 'everyone');
+  return wasStable ? `(rollback to release ${number})` : `(copy of release ${number})`;
+}

@@ -36,7 +36,7 @@ export interface ReleaseRecord {
   readonly at: string;
   /** The stable release at the time; 0 for none. */
   readonly on: number;
-  /** The earlier release that this one rolls back to. */
+  /** The earlier release that this one republishes, usually as a rollback. */
   readonly again?: number;
   /** `--name` of the `rosterctl apply` that started the canary; see applied.ts. */
   readonly applied?: string;

@@ -99,6 +99,44 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect((await publish(P, 'pool=12', '-m', 'Less')).stdout).toContain('Published release 3 of /config/web/');
   });
 
+  it('republishing an aborted canary is not a rollback, but returning to a promoted one is', async () => {
+    await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '2');
+    await publish(`${P}@1`);
+    expect((await publish(`${P}@2`)).stdout).toContain(
+      'release 3 of /config/web/ to all instances (copy of release 2).',
+    );
+    await publish(P, 'pool=30', '-m', 'More', '--canary', '2');
+    await publish(`${P}@4`);
+    await publish(P, 'pool=40', '-m', 'Even more');
+    expect((await publish(`${P}@4`)).stdout).toContain('to all instances (rollback to release 4).');
+    const { stdout } = await run('history', P);
+    expect(stdout.match(/\((?:copy|rollback)[^)]*\)/g)?.map((label) => label.replace(/\s+/g, ' '))).toEqual([
+      '(rollback to release 4)',
+      '(copy of release 2)',
+    ]);
+  });
+
+  it('history fits 80 columns, with messages under their rows if the columns are wide', async () => {
+    await publish(
+      P,
+      'pool=20',
+      '-m',
+      'Raise the pool size for the sale',
+      '--canary',
+      '2',
+      '--author',
+      'alexandra@build-host',
+    );
+    await publish(`${P}@1`);
+    const lines = (await run('history', P)).stdout.split('\n');
+    expect(lines.slice(0, 3)).toEqual([
+      expect.stringMatching(/^RELEASE +TIME +AUTHOR +TARGET$/),
+      expect.stringMatching(/^ +2 .* alexandra@build-host \(unverified\) {2}2 of 8, ended$/),
+      '           Raise the pool size for the sale',
+    ]);
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  });
+
   it('history names who published a release, not who ended its trial', async () => {
     await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '2', '--author', 'ann');
     expect(await publish(`${P}@2`, '--author', 'bob')).toMatchObject({ code: 0 });
