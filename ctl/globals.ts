@@ -68,7 +68,7 @@ export function globalOptions(): Option[] {
     text('--auth-jwt-token <token>', 'JWT to use instead of a username and password'),
     text('-d, --discovery-srv <domain>', 'domain to query for SRV records that list the endpoints'),
     text('--discovery-srv-name <name>', 'service name to use for SRV discovery'),
-    text('-m, --message <why>', 'one-line reason for the change, shown by rosterctl history'),
+    text('-m, --message <text>', 'one-line reason for the change, shown by rosterctl history'),
     text('--author <name>', 'author recorded for unauthenticated writes (default: user@host)'),
   ];
 }

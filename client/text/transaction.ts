@@ -164,7 +164,7 @@ function listed<Part extends object>(
   parts: readonly Part[] | undefined,
 ): readonly Part[] {
   if (parts === undefined) return [];
-  if (!Array.isArray(parts)) throw wrong(name, 'a list', parts);
+  if (!Array.isArray(parts)) throw wrong(name, 'an array', parts);
   for (const [index, part] of parts.entries()) {
     if (typeof part?.[content] !== 'object') throw wrong(`${name}[${index}]`, EXAMPLES[content], part);
   }

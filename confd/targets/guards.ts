@@ -45,15 +45,18 @@ export function guardCount({ maxShrink }: TemplateResource, present: number, lea
   );
 }
 
+const countKeys = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
+
 /** Throws if a scope has fewer keys than required. */
 export function guardKeys({ minKeys, scopes, variables }: TemplateResource, tree: KeyTree): void {
   if (minKeys === 0) return;
-  if (scopes.length === 0) throw new GuardError(`min_keys requires ${minKeys} keys, but "keys" lists no paths`);
+  if (scopes.length === 0) throw new GuardError(`min_keys requires ${countKeys(minKeys)}, but "keys" lists no paths`);
   for (const scope of scopes) {
     let found = 0;
     for (const _key of tree.keysUnder(scope)) if (++found === minKeys) break;
     // Variables are also selected by their names.
     found += variables?.filter((key) => !inScope(scope, key) && selectsVariable(scope, key)).length ?? 0;
-    if (found < minKeys) throw new GuardError(`${scope || '/'} has ${found} keys, but min_keys requires ${minKeys}`);
+    if (found < minKeys)
+      throw new GuardError(`${scope || '/'} has ${countKeys(found)}, but min_keys requires ${minKeys}`);
   }
 }

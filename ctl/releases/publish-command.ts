@@ -17,7 +17,7 @@ type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags;
 export function addPublishCommand(config: Command, context: Context): void {
   const command = config.command('publish [args...]');
   takesBytes(command, { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
-    .usage('<prefix>[@N] [NAME=VALUE]... -m <message> [options]')
+    .usage('<prefix>[@N] [NAME=VALUE]... -m <text> [options]')
     .description('Publishes the keys under a prefix as a numbered release')
     .option('--delete <name>', 'delete an option (repeatable)', (name, names: string[]) => [...names, name], [])
     .option('--from <prefix>', 'copy the named options from this prefix; db/* matches everything under db/')

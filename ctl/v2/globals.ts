@@ -64,7 +64,7 @@ export function addGlobals2(program: Command, context: Context): void {
     .option('-u, --username <name:password>', 'username; prompts if the password is omitted')
     .option('--timeout <duration>', 'timeout for each request', '2s')
     .option('--total-timeout <duration>', 'timeout for the whole command (except watches)', '5s')
-    .option('-m, --message <why>', 'one-line reason for the change, shown by rosterctl history')
+    .option('-m, --message <text>', 'one-line reason for the change, shown by rosterctl history')
     .option('--author <name>', 'author recorded for unauthenticated writes (default: user@host)')
     .addHelpText(
       'after',

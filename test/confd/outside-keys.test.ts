@@ -99,6 +99,6 @@ describe('a template that reads keys outside `keys`', () => {
   it('counts no keys for min_keys if there is no path in keys', async () => {
     await resource('{{range gets "/app/*"}}{{end}}x', 'min_keys = 1');
     expect((await render()).code).toBe(1);
-    expect(errors).toContain('min_keys requires 1 keys, but "keys" lists no paths');
+    expect(errors).toContain('min_keys requires 1 key, but "keys" lists no paths');
   });
 });
