@@ -60,7 +60,7 @@ it.each<[string, (any: Record<string, AnyFunction>, client: rosterd.RosterClient
   ['if[0] must be a condition like', (_, own) => own.transaction({ if: [rosterd.key('a').get()] as never })],
   ['port must be an integer from 1 to 65535', (_, own) => own.register('web', undefined as never)],
   ['the options must be an object, not 60', (_, own) => own.put('a', '1', 60 as never)],
-  ['size must be a number of members from 1, not 0', () => embedded.startCluster({ size: 0 })],
+  ['size must be a positive integer, not 0', () => embedded.startCluster({ size: 0 })],
 ])('%s', async (text, call) => {
   expect(await errorOf(() => call(rosterd as never, client))).toMatchObject(refused(text));
 });

@@ -317,8 +317,8 @@ describe('arguments of the wrong type', () => {
     const client = connect('127.0.0.1:1');
     const wrong = 5 as unknown as string;
     const status = grpc.status.INVALID_ARGUMENT;
-    const value = { status, message: 'a value is a string or a Uint8Array, not number' };
-    const key = { status, message: 'a key is a string or a Uint8Array, not number' };
+    const value = { status, message: 'value must be a string or a Uint8Array, not number' };
+    const key = { status, message: 'key must be a string or a Uint8Array, not number' };
     await expect(client.put('a', wrong)).rejects.toMatchObject(value);
     await expect(client.put(wrong, 'a')).rejects.toMatchObject(key);
     await expect(client.get(wrong)).rejects.toMatchObject(key);

@@ -53,7 +53,7 @@ it("keeps the previous pair if the caller's check rejects the renewed one", () =
 
 it('rejects a misspelled name, and a key in place of its path without quoting it', () => {
   expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('only properties are ca, cert and key');
-  expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected the path of a file for the private key$/);
+  expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected a file path for the private key$/);
 });
 
 it('reads a pipe only once', () => {
@@ -85,8 +85,8 @@ it.each([
 });
 
 it('rejects an unusable password file at first, and keeps the previous password later', () => {
-  expect(() => readPasswordFile(write('password', '\n'))).toThrow(/password file .*: it is empty$/);
-  expect(() => readPasswordFile(write('password', 'a\nb\n'))).toThrow(/: it has more than one line$/);
+  expect(() => readPasswordFile(write('password', '\n'))).toThrow(/password file .*: the file is empty$/);
+  expect(() => readPasswordFile(write('password', 'a\nb\n'))).toThrow(/: the file has more than one line$/);
   const password = readPasswordFile(write('password', 'old'), { onProblem });
   write('password', '');
   expect(password()).toBe('old');

@@ -32,7 +32,7 @@ const CASES: Readonly<Record<string, Case>> = {
   'a deleted file': { good: go, broken: ['main', undefined], says: /ENOENT/ },
   'a file without content': { good: go, broken: ['main', ''], says: /main: the file is now empty/ },
   'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], says: /part:1/ },
-  'a deleted included file': { good: withInclude, broken: ['part', undefined], says: /no file "part"/ },
+  'a deleted included file': { good: withInclude, broken: ['part', undefined], says: /file "part" not found/ },
   'an included file without content': { good: withInclude, broken: ['part', ''], says: /part: the file is now empty/ },
   'a broken partial': { good: withPartial, broken: ['part', '{{#if}}'], says: /part/ },
   'a deleted partial': { good: withPartial, broken: ['part', undefined], says: /partial part not found/ },

@@ -338,9 +338,9 @@ describe('included files of Go templates', () => {
   });
 
   it.each([
-    ['{{include "main.tmpl"}}', /include: more than 10 includes within each other/],
-    ['{{include "../x"}}', /include: there is no file "\.\.\/x" in the templates folder/],
-    ['{{$x := "main.tmpl"}}{{include $x}}', /the name must be literal/],
+    ['{{include "main.tmpl"}}', /include: more than 10 nested includes/],
+    ['{{include "../x"}}', /include: file "\.\.\/x" not found in the templates directory/],
+    ['{{$x := "main.tmpl"}}{{include $x}}', /the name must be a string literal/],
     ['{{include "bad"}}', /bad:1:3: /],
   ])('are refused in %s', async (text, message) => {
     await write('main.tmpl', text);
@@ -648,7 +648,7 @@ describe('settings', () => {
   it.each([
     [['--nosuch'], 'unknown flag --nosuch'],
     [['extra'], 'unexpected argument "extra"'],
-    [['--interval'], '--interval needs a value: interval between polls'],
+    [['--interval'], '--interval requires a value: interval between polls'],
     [['--interval', '0'], '"0" for flag --interval: must be greater than 0'],
     [['--wait', '5s:1s'], '"5s:1s" for flag --wait: must be a delay'],
     [['--watch=perhaps'], '"perhaps" for flag --watch: must be true or false'],

@@ -174,7 +174,7 @@ describe('guards', () => {
       .poll(() => renderer.status().map(({ error }) => error?.message))
       .toEqual([
         '/web has 0 keys, but min_keys requires 2',
-        expect.stringMatching(/^the file would shrink from \d+ to 10 bytes, but max_shrink allows 50%/),
+        expect.stringMatching(/^the file would shrink from \d+ to 10 bytes, but max_shrink allows only 50%/),
         undefined,
       ]);
     expect(shop.lines('few')).toHaveLength(101);
@@ -306,7 +306,7 @@ describe('for_each', () => {
     await shop.client.delete('/vhosts/', { prefix: true });
     await expect
       .poll(() => renderer.status().map(({ error }) => error?.message))
-      .toContainEqual(expect.stringContaining('4 of 4 files would be removed, but max_shrink allows 50%'));
+      .toContainEqual(expect.stringContaining('4 of 4 files would be removed, but max_shrink allows only 50%'));
     expect(await sites()).toEqual(['a.conf', 'c.conf', 'd.conf']);
     await rm(join(shop.folder, 'conf.d/vhosts.toml'));
   });

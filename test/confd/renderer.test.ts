@@ -154,7 +154,7 @@ describe('the renderer, on a real store', () => {
     await expect
       .poll(() => renderer.status().find((unit) => unit.dest === out('endless'))?.error?.message)
       .toContain(
-        'endless.tmpl:1:26: executing "endless.tmpl" at <range 9223372036854775807>: the template was stopped',
+        'endless.tmpl:1:26: executing "endless.tmpl" at <range 9223372036854775807>: the template exceeded the limit',
       );
     expect(read('endless')).toBeUndefined();
     await client.put('/app/a', '2');

@@ -182,7 +182,7 @@ describe('a renderer with sealed values', () => {
   ])('hides what %s says', async (_name, more, above) => {
     await define(PASSWORD, more, above);
     watch();
-    await expect.poll(error).toContain('hidden because it may contain a secret');
+    await expect.poll(error).toMatch(/hidden because (?:it|they) may contain a secret/);
   });
 
   it('hides the answer to reload_url', async () => {
@@ -218,13 +218,13 @@ describe('a renderer with sealed values', () => {
     await expect.poll(published).toMatchObject({ state: 'ok' });
     const renewed = seal(SECRET, K2);
     await shop.put({ '/app/password': renewed });
-    await expect.poll(error).toBe(`render: /app/password: sealed with k2, which is not in ${keyFile()}`);
+    await expect.poll(error).toBe(`render: /app/password: encrypted with key k2, which is not in ${keyFile()}`);
     expect(shop.read('x')).toBe(SECRET);
     await writeKeys(K2 + K1);
     await expect.poll(published).toMatchObject({ state: 'ok', output: renewed });
     expect(shop.lines('reloads')).toEqual(['reloaded']);
     await writeKeys(K1);
-    await expect.poll(error).toContain('sealed with k2');
+    await expect.poll(error).toContain('encrypted with key k2');
   });
 
   it('goes on with its keys while the key file is unusable, and says so', async () => {
@@ -244,7 +244,7 @@ describe('a renderer with sealed values', () => {
   it('does not start without its key file, and warns if it is given none', async () => {
     await define(PASSWORD);
     await rm(keyFile());
-    const printed = expect.stringContaining('team.key: there is no such file');
+    const printed = expect.stringContaining('team.key: no such file');
     expect(await onetime()).toEqual({ code: 2, printed });
     expect(await confd('--check-config')).toEqual({ code: 1, printed });
     expect(await shop.files()).toEqual([]);
@@ -267,7 +267,7 @@ describe('a renderer with sealed values', () => {
     await expect.poll(() => shop.read('x')).toBe(`${SECRET}2`);
     await publish('/app/@2');
     await publish('/app/', `password=${seal(`${SECRET}3`, K2)}`, '--canary', '1');
-    const refusal = { release: 3, why: expect.stringContaining('sealed with k2') };
+    const refusal = { release: 3, why: expect.stringContaining('encrypted with key k2') };
     await expect.poll(published).toMatchObject({ state: 'ok', runs: { '/app/': 2 }, refuses: { '/app/': refusal } });
     await expect.poll(() => shop.read('x')).toBe(`${SECRET}2`);
   });

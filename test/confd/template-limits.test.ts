@@ -14,8 +14,8 @@ function render(text: string, servers = 0): string {
   return new Template('t', text, { again: '{{> again}}{{> again}}' }).render(new Reader(tree, '', ['']), moment);
 }
 
-const loops = `the template was stopped after ${STEPS_MAX} steps`;
-const growsText = `a text of more than ${TEXT_BYTES_MAX} bytes`;
+const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
+const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
 const growsList = `a list of more than ${ITEMS_MAX} items`;
 /** Doubles the variable `s` in each of 40 rounds. */
 const doubled = (by: string) => `{{set "s" "xy"}}{{#each (seq 1 40)}}{{set "s" (${by})}}{{/each}}`;

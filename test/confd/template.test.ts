@@ -170,7 +170,10 @@ const refuses: readonly [string, RegExp][] = [
   ['{{index (split "a" ",") 1}}', /index: the item does not exist/],
   ['{{var "x"}}', /var: variable x is not set/],
   ['{{regexMatch "(" "x"}}', /regexMatch: the pattern is not a valid regular expression/],
-  ['{{regexMatch "^(a+)+$" "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!"}}', /regexMatch: the pattern takes more than/],
+  [
+    '{{regexMatch "^(a+)+$" "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!"}}',
+    /regexMatch: pattern matching timed out after/,
+  ],
   ['{{indent 1001 "x"}}', /indent: expected a number of spaces from 0 to 1000/],
   ['{{gets "/["}}', /syntax error in pattern/],
 ];

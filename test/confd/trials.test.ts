@@ -58,7 +58,7 @@ describe('a release that renderers try', () => {
     const runs = (release: number) => ({ runs: { [P]: release }, refuses: undefined });
     await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(1) });
     const { stdout } = await publish(P, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
-    expect(stdout).toContain('for 1 of 2 programs (b)');
+    expect(stdout).toContain('on 1 of 2 instances (b)');
     await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(2) });
     expect([shop.read('a'), shop.read('b')]).toEqual(['port 1 pool 1', 'port 2 pool 2']);
     // A key that is changed meanwhile does not mix with the release.

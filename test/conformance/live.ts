@@ -84,7 +84,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       config.on('change', ({ port }) => values.push(port));
       await write(client, { 'web/port': 'many', 'common/debug': 'true' });
       await expect.poll(() => problems).toHaveLength(1);
-      expect(problems[0]).toMatch(/^the configuration is not valid: \/config\/web\/port: .*number/);
+      expect(problems[0]).toMatch(/^invalid configuration: \/config\/web\/port: .*number/);
       expect({ value: config.value.debug, problem: config.problem?.message }).toEqual({
         value: false,
         problem: problems[0],
@@ -94,7 +94,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       expect({ debug: config.value.debug, problem: config.problem }).toEqual({ debug: true, problem: undefined });
       await write(client, { 'web/port': 'many' });
       await expect(client.config(prefixes, { schema })).rejects.toThrow('/config/web/port');
-      await expect(client.config([])).rejects.toThrow('a configuration has 1 to 100 prefixes');
+      await expect(client.config([])).rejects.toThrow('a configuration requires between 1 and 100 prefixes');
       await expect(client.config('a', { schema: {} as never })).rejects.toThrow('schema must be a Standard Schema');
     });
 
@@ -121,7 +121,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
           problem: { kind: 'unreachable' },
         });
         await expect(impatient.config(prefixes, { schema })).rejects.toMatchObject({ kind: 'unreachable' });
-        await expect(impatient.config('other', { snapshot })).rejects.toThrow('it is of other prefixes');
+        await expect(impatient.config('other', { snapshot })).rejects.toThrow('it was saved for different prefixes');
         await store.start();
         isAway = false;
         await expect.poll(() => config.source).toBe('store');
@@ -172,7 +172,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
         unknown: ['a', 'd'],
         retry: ['d'],
       });
-      expect(() => web.pick({ except: web.value })).toThrow('no instance of the service web is up');
+      expect(() => web.pick({ except: web.value })).toThrow('service web has no available instances');
       await client.delete('/services/web/d');
       await expect.poll(() => web.value.map(({ id }) => id)).toEqual(['a', 'b']);
     });

@@ -226,7 +226,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       await one.put('new');
       expect((await waiting).value).toBe('new');
       await expect(one.take({ signal: AbortSignal.timeout(200) })).rejects.toMatchObject({ name: 'TimeoutError' });
-      await expect(one.put('x', { priority: 1_000 })).rejects.toThrow('priority must be a whole number from 0 to 999');
+      await expect(one.put('x', { priority: 1_000 })).rejects.toThrow('priority must be an integer from 0 to 999');
       // What a worker has not done goes to the others.
       await two.close();
       expect((await one.take()).value).toBe('new');
@@ -256,7 +256,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const client = connect();
       expect(textOf((await client.get('count/a'))!.value)).toBe('-5');
       await client.put('count/a', 'many');
-      await expect(counters[0]!.add()).rejects.toThrow('count/a is no counter: its value is "many"');
+      await expect(counters[0]!.add()).rejects.toThrow('count/a is not a counter: its value is "many"');
     });
   });
 
@@ -362,7 +362,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
         },
         { attemptsMax: 2 },
       );
-      await expect(never).rejects.toThrow('in each of 2 attempts');
+      await expect(never).rejects.toThrow('on all 2 attempts');
     });
   });
 }

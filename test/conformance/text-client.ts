@@ -225,14 +225,16 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       const controller = new AbortController();
       const wrong = (value: unknown) => value as never;
       await expect(client.get(wrong(5))).rejects.toThrow('key must be a string, not 5');
-      await expect(client.put('a', wrong({}))).rejects.toThrow('a value is a string or a Uint8Array, not object');
+      await expect(client.put('a', wrong({}))).rejects.toThrow('value must be a string or a Uint8Array, not object');
       await expect(client.get('a', { signal: wrong(controller) })).rejects.toThrow(
-        'signal must be an AbortSignal, not AbortController: pass its .signal',
+        'signal must be an AbortSignal, not AbortController; pass its .signal property',
       );
       await expect(client.get('a', { timeoutMs: wrong('5s') })).rejects.toThrow(
         'timeoutMs must be a number of milliseconds, not "5s"',
       );
-      await expect(client.transaction({ do: wrong(key('a').get()) })).rejects.toThrow('do must be a list, not Object');
+      await expect(client.transaction({ do: wrong(key('a').get()) })).rejects.toThrow(
+        'do must be an array, not Object',
+      );
     });
   });
 }

@@ -79,7 +79,7 @@ const CASES: readonly Case[] = [
     own: { 'hosts/0': 'a', 'hosts/2': 'c' },
     document: { hosts: { 0: 'a', 2: 'c' } },
     schema: z.object({ hosts: list }),
-    error: 'without gaps',
+    error: 'with no gaps',
   },
   {
     title: 'lists in two layers',
@@ -239,6 +239,6 @@ it.for(INVALID)('the store, rosterctl and client.config reject %s', async ([titl
   await client.put(prefix + key, value);
   await setSchema(prefix, schema);
   await expect(client.put(prefix + key, value)).rejects.toThrow(`(schema of ${prefix})`);
-  expect((await ctl('config', 'publish', prefix, `${key}=${value}.`, '-m', 'why')).stderr).toContain('does not fit');
-  await expect(readConfig([prefix], schema)).rejects.toThrow('the configuration is not valid');
+  expect((await ctl('config', 'publish', prefix, `${key}=${value}.`, '-m', 'why')).stderr).toContain('does not match');
+  await expect(readConfig([prefix], schema)).rejects.toThrow('invalid configuration');
 });

@@ -324,7 +324,7 @@ describe('release records', () => {
     await putKeys({ ...canaryOn('web-1'), [RELEASE_2]: 'junk' });
     const { stderr } = await ctl('config', 'publish', `${P}@2`);
     expect(stderr).toContain(`release 2 of ${P} is missing or damaged`);
-    expect(stderr).toContain(`first abort the canary: rosterctl config publish ${P}@1`);
+    expect(stderr).toContain(`abort the canary first: rosterctl config publish ${P}@1`);
   });
 
   const aborters = {

@@ -79,13 +79,13 @@ describe.each(stores)('backup of %s', (name, start) => {
     content[content.length >> 1]! ^= 1;
     await writeFile(newest, content);
     const { stdout, pairs } = await restored(path);
-    expect(stdout).toContain(`passed over ${newest}: `);
+    expect(stdout).toContain(`skipped ${newest}: `);
     expect(pairs).toEqual({ '/b': '2' });
     const checked = await rosterctl(['snapshot', 'status', path]);
     expect(checked).toEqual({
       code: 0,
       stdout: (await rosterctl(['snapshot', 'status', files[0]!.path])).stdout,
-      stderr: expect.stringMatching(/^passed over .*\nthe newest good snapshot is .*\.db\n$/),
+      stderr: expect.stringMatching(/^skipped .*\nthe newest valid snapshot is .*\.db\n$/),
     });
     await client.delete('/b');
   });
@@ -170,9 +170,9 @@ describe.each(stores)('backup of %s', (name, start) => {
     expect(before.times['/port']! > 0).toBe(name === 'Roster');
     expect(before.times['/before']).toBe(await timeOf(client, '/before', oldest));
     expect(before.times['/port']).toBe(await timeOf(client, '/port', good));
-    expect(before.stdout).toMatch(/^added 3 archived revisions, up to .*\nrestored /);
+    expect(before.stdout).toMatch(/^replayed 3 archived revisions, up to .*\nrestored /);
     const first = await restored(path, '--until', new Date(firstAt).toISOString());
-    expect(first.stdout).toMatch(/^added 1 archived revision, up to /);
+    expect(first.stdout).toMatch(/^replayed 1 archived revision, up to /);
     expect((await restored(path)).pairs).toEqual({ '/after': '1' });
     await client.delete('/', { prefix: true });
   });
@@ -219,12 +219,14 @@ describe.each(stores)('backup of %s', (name, start) => {
     expect(await error('/dev/null/x')).toContain('cannot use /dev/null/x: ');
     const empty = await folder();
     const restore = await rosterctl(['snapshot', 'restore', empty, '--data-dir', join(empty, 'data')]);
-    expect(restore).toMatchObject({ code: 1, stderr: expect.stringContaining('has no good snapshot') });
-    expect((await rosterctl(['snapshot', 'restore', empty, '--until', 'noon'])).stderr).toContain('is no time');
+    expect(restore).toMatchObject({ code: 1, stderr: expect.stringContaining('contains no valid snapshot') });
+    expect((await rosterctl(['snapshot', 'restore', empty, '--until', 'noon'])).stderr).toContain(
+      'is not a valid time',
+    );
     const missing = join(empty, 'none');
     expect(await rosterctl(['snapshot', 'restore', missing, '--data-dir', join(empty, 'data')])).toMatchObject({
       code: 1,
-      stderr: `Error: cannot read the snapshot ${missing}: no such file or folder\n`,
+      stderr: `Error: cannot read the snapshot ${missing}: no such file or directory\n`,
     });
   });
 });

@@ -89,7 +89,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     );
     const rows = JSON.parse(await said('du -w json'));
     expect(rows.at(-1)).toMatchObject({ name: 'total', keys: 6 });
-    expect(await said('du /app -w table')).toMatch(/\|\s+PREFIX\s+\| KEYS \| KEYS SIZE \| VALUES SIZE \|/);
+    expect(await said('du /app -w table')).toMatch(/\|\s+PREFIX\s+\| KEYS \| KEY SIZE \| VALUE SIZE \|/);
     expect((await ctl('du a b')).code).toBe(128);
   });
 
@@ -168,7 +168,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     });
     expect(resumed.stdout).toBe('PUT\n/w/a\n2\nPUT\n/w/c\n1\n');
     expect(resumed.stderr).toMatch(
-      new RegExp(`^missed revisions ${from + 1} to ${from + 4}: compacted .* 1 changed in them and still exist`),
+      new RegExp(`^missed revisions ${from + 1} to ${from + 4}, which were compacted .* still exist \\(1\\)`),
     );
     const before = await ctl('history /w/a');
     expect(before.stderr).toContain(`revisions before ${from + 4} have been compacted`);
@@ -275,7 +275,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
   it('auth status and downgrade report what the server supports', async () => {
     const { stdout, stderr } = await ctl('auth status');
     if (_name === 'Roster') expect(stdout).toBe('Authentication Status: false\nAuthRevision: 1\n');
-    else expect(stderr).toContain('hint: the server is older than this command');
+    else expect(stderr).toContain('hint: the server version is too old to support this command');
     const refused = await ctl('downgrade validate 3.1');
     expect(refused.code).toBe(1);
     expect(await ctl('downgrade validate v3.1'), 'with the v of a release').toEqual(refused);
@@ -299,8 +299,8 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
   });
 
   it.each([
-    ['/app/*', 'hint: this grants one key; for all keys below it, grant /app/ --prefix\n'],
-    ['/app/', 'hint: this grants one key; for all keys below it, grant /app/ --prefix\n'],
+    ['/app/*', 'hint: this permission covers a single key; to cover the whole prefix, grant /app/ --prefix\n'],
+    ['/app/', 'hint: this permission covers a single key; to cover the whole prefix, grant /app/ --prefix\n'],
     ['/app/ --prefix', ''],
     ['/app', ''],
   ])('role grant-permission tells whether %s is more than a key', async (key, hint) => {
@@ -392,7 +392,7 @@ describe('rosterctl on Roster only', () => {
         /process|use/,
       );
       expect((await ctl(`backup --data-dir ${folder} --backup-dir ${folder}/copy3`)).stderr).toContain(
-        'not a data directory',
+        'not a Roster data directory',
       );
     } finally {
       await store.stop();

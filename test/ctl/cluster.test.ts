@@ -122,8 +122,8 @@ describe('rosterctl on three members', () => {
       const saved = await ctl(`snapshot save ${folder}/snap.db --endpoints ${cluster.members[0]!.endpoint}`);
       expect(saved.code, saved.stderr).toBe(0);
       const { code, stdout } = await ctl('doctor --before-upgrade');
-      expect(stdout).toMatch(/^note: the last snapshot was saved within the last hour\.$/m);
-      expect(stdout).toMatch(/^Ready for an upgrade: .*\n$/m);
+      expect(stdout).toMatch(/^Note: the last snapshot was saved within the last hour\.$/m);
+      expect(stdout).toMatch(/^Ready to upgrade. .*\n$/m);
       expect(code).toBe(0);
     } finally {
       await rm(folder, { recursive: true });
@@ -145,7 +145,7 @@ describe('rosterctl on three members', () => {
       stderr: expect.stringContaining('in sync with leader'),
     });
     const { stdout } = await ctl('doctor');
-    expect(stdout).toContain(`mind: member ${id} was added and has never been started. Start it with`);
+    expect(stdout).toContain(`Warning: member ${id} was added but never started. Start it with`);
     expect((await ctl(`member remove ${id}`)).stdout).toMatch(/^Member\s+[0-9a-f]+ removed from cluster/);
     expect(await ctl('member add x --peer-urls 127.0.0.1:1')).toMatchObject({
       code: 1,
@@ -163,18 +163,18 @@ describe('rosterctl on three members', () => {
     expect(one.code).toBe(1);
     expect(one.stdout).toMatch(
       new RegExp(
-        `^WRONG: http://${b!.endpoint} does not answer: .*ECONNREFUSED.*\\. Nothing is listening at that address; check that the server is running`,
+        `^Error: http://${b!.endpoint} is unreachable: .*ECONNREFUSED.*\\. Nothing is listening at that address; check that the server is running`,
         'm',
       ),
     );
     await c!.kill();
     const two = await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s`);
     expect(two.code).toBe(1);
-    expect(two.stdout).toMatch(/^WRONG: .* (?:cannot read|knows no leader)/m);
+    expect(two.stdout).toMatch(/^Error: .* (?:cannot serve reads|has no leader)/m);
     const upgrade = await ctl(
       `doctor --before-upgrade --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s`,
     );
-    expect(upgrade.stdout).toMatch(/\nNot ready for an upgrade: .*\n$/);
+    expect(upgrade.stdout).toMatch(/\nNot ready to upgrade. .*\n$/);
     expect(upgrade.code).toBe(1);
     const found = JSON.parse(
       (await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s -w json`)).stdout,
@@ -196,7 +196,7 @@ it('doctor reports a member of the initial cluster that was never started', asyn
     const { code, stdout } = await ctlAt(() => cluster.endpoints.join(','))('doctor');
     expect({ code, stdout }).toEqual({
       code: 1,
-      stdout: expect.stringMatching(/^WRONG: member c has never joined\. Start it with /),
+      stdout: expect.stringMatching(/^Error: member c has never joined the cluster\. Start it with /),
     });
   } finally {
     await cluster.stop();
@@ -324,7 +324,7 @@ describe('rosterctl without a connection', () => {
     const doctor = await rosterctl('doctor --endpoints 127.0.0.1:1 --dial-timeout 100ms'.split(' '));
     expect({ code: doctor.code, stdout: doctor.stdout }).toEqual({
       code: 1,
-      stdout: expect.stringMatching(/^WRONG: 127\.0\.0\.1:1 does not answer/),
+      stdout: expect.stringMatching(/^Error: 127\.0\.0\.1:1 is unreachable/),
     });
     const { stderr } = await rosterctl('check datascale --endpoints 127.0.0.1:1 --dial-timeout 100ms'.split(' '));
     expect(stderr).toContain('ECONNREFUSED');

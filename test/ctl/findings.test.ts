@@ -56,7 +56,7 @@ describe('doctor', () => {
       'an endpoint that does not answer',
       [{ endpoint: 'a:1', alarms: [], problem: otherError(GrpcStatus.UNAVAILABLE, 'a:1: connect ECONNREFUSED') }],
       'wrong',
-      /^a:1 is unreachable: connect ECONNREFUSED Nothing listens there/,
+      /^a:1 is unreachable: connect ECONNREFUSED Nothing is listening at that address/,
     ],
     [
       'a TLS error',
@@ -100,7 +100,7 @@ describe('doctor', () => {
       'a read that fails',
       [examined({ readProblem: rosterError('Timeout') })],
       'wrong',
-      /^a:1 cannot serve reads: etcdserver: request timed out The cluster did not agree/,
+      /^a:1 cannot serve reads: etcdserver: request timed out The cluster did not reach consensus/,
     ],
     [
       'a quota that is nearly used up',
@@ -228,19 +228,19 @@ describe('doctor', () => {
 });
 
 function untrusted(reason: string): RosterError {
-  return otherError(GrpcStatus.UNAVAILABLE, `a:1: the server's certificate is not trusted: ${reason}`);
+  return otherError(GrpcStatus.UNAVAILABLE, `a:1: the server certificate is not trusted: ${reason}`);
 }
 
 it.each([
   [rosterError('NoSpace'), /compact/],
-  [rosterError('NotLeader'), /leader's endpoint/],
+  [rosterError('NotLeader'), /--endpoints to the leader/],
   [untrusted('certificate has expired'), /^renew .* without a restart/],
   [untrusted('certificate is not yet valid'), /clocks/],
-  [untrusted('certificate signature failure'), /another key/],
+  [untrusted('certificate signature failure'), /different key/],
   [untrusted('unable to verify the first certificate'), /--cacert/],
   [untrusted('self-signed certificate in certificate chain'), /--cacert/],
-  [otherError(GrpcStatus.UNAVAILABLE, 'x: getaddrinfo ENOTFOUND x'), /host name/],
-  [otherError(GrpcStatus.UNIMPLEMENTED, 'unknown method'), /older than this command/],
+  [otherError(GrpcStatus.UNAVAILABLE, 'x: getaddrinfo ENOTFOUND x'), /hostname/],
+  [otherError(GrpcStatus.UNIMPLEMENTED, 'unknown method'), /too old to support this command/],
   [otherError(GrpcStatus.DEADLINE_EXCEEDED, 'x: Deadline exceeded'), /--command-timeout/],
   [otherError(GrpcStatus.UNAVAILABLE, 'x: no answer'), /--endpoints/],
 ])('suggests a remedy for %s', (error, pattern) => expect(remedy(error)).toMatch(pattern));

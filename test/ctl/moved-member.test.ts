@@ -11,7 +11,8 @@ it('doctor reports a member at an address that the cluster does not know, until 
     const url = `http://127.0.0.1:${await freePort()}`;
     await moved.terminate();
     await moved.start(['--listen-peer-urls', url, '--initial-advertise-peer-urls', url]);
-    const found = /member m2 is reached at (\S+), but .*\. Run rosterctl (member update [0-9a-f]+ --peer-urls=\S+)\.$/m;
+    const found =
+      /member m2 is reachable at (\S+) but .*\. Run rosterctl (member update [0-9a-f]+ --peer-urls=\S+)\.$/m;
     await expect.poll(async () => (await ctl('doctor')).stdout, { timeout: 60_000 }).toMatch(found);
     const { stdout, code } = await ctl('doctor');
     const [, at, update] = found.exec(stdout)!;

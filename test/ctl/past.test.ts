@@ -198,7 +198,10 @@ describe.each(stores)('the past on %s', (name, start) => {
 
   it('a reason is one line', async () => {
     const { code, stderr } = await ctl(['put', '/h/a', '1', '-m', 'two\nlines']);
-    expect({ code, stderr }).toMatchObject({ code: 1, stderr: expect.stringContaining('reason must be one line') });
+    expect({ code, stderr }).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('reason must be a single line'),
+    });
   });
 
   it("Roster's own records are left out unless asked for", async () => {

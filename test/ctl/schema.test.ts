@@ -62,7 +62,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
 
   it.each([
     ['', 'the file is empty'],
-    ['{"properties": {},}', 'JSON allows no comma before }'],
+    ['{"properties": {},}', 'JSON does not allow a trailing comma before }'],
     ['{"port": 8080}', 'standard input: '],
     ['{"listen": 8080}', 'the schema defines no keys'],
     [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'schemas are limited to 64 KiB'],
@@ -89,7 +89,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
     await ctl(`put /e/name ${'a'.repeat(100)}!`);
     expect(await set('/e/', '{"properties": {"name": {"pattern": "^(a+)+$"}}}')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('/e/name: the check takes too long'),
+      stderr: expect.stringContaining('/e/name: validation timed out'),
     });
   });
 
@@ -123,7 +123,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
       await expect.poll(async () => (await ctl('config publish /g/ port=any -m try --canary 1')).code).toBe(0);
       await set('/g/');
       expect((await ctl('config publish /g/@3')).code).toBe(1);
-      expect((await ctl('config publish /g/@2')).stdout).toContain('has ended');
+      expect((await ctl('config publish /g/@2')).stdout).toContain('Aborted the canary for release 3');
     } finally {
       client.close();
     }

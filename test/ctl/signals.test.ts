@@ -74,7 +74,7 @@ describe('rosterctl as a process', () => {
     const refused = start('make-mirror ftp://x');
     expect({ code: await refused.ended, text: refused.text() }).toEqual({
       code: 1,
-      text: expect.stringMatching(/^Error: endpoint "ftp:\/\/x" is neither/),
+      text: expect.stringMatching(/^Error: invalid endpoint "ftp:\/\/x": expected host:port/),
     });
     from!.close();
     to!.close();

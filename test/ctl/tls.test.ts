@@ -95,12 +95,12 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     });
     expect(await told(`get a --cacert ${ca} --cert ${key} --key ${cert}`)).toEqual({
       code: 1,
-      error: 'Error: the client certificate is no certificate in PEM form',
+      error: 'Error: the client certificate is not a valid certificate in PEM format',
       hint: 'hint: check --cacert, --cert and --key',
     });
     expect(await told(`get a --cacert ${key}`)).toEqual({
       code: 1,
-      error: 'Error: the file of authorities has no certificate in PEM form',
+      error: 'Error: the CA file contains no certificate in PEM format',
       hint: 'hint: check --cacert, --cert and --key',
     });
     expect(await told(`get a --cert ${cert} --key ${key}`)).toEqual({
@@ -136,7 +136,7 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     expect({ code: doctor.code, stdout: doctor.stdout }).toEqual({
       code: 1,
       stdout: expect.stringMatching(
-        /^WRONG: https:\/\/127\.0\.0\.1:\d+ does not answer: .*is not trusted: .*\. Pass --cacert/,
+        /^Error: https:\/\/127\.0\.0\.1:\d+ is unreachable: .*is not trusted: .*\. Pass --cacert/,
       ),
     });
   });

@@ -41,7 +41,7 @@ const differences: readonly Difference[] = [
   },
 ];
 
-/** Roster gives no permissions to unauthenticated clients (docs/v2.md). */
+/** Roster gives no permissions to unauthenticated clients (docs/etcd-differences.md). */
 const noGuest: readonly Difference[] = [
   { command: /^\$ etcdctl set \/app\/x 1$/, why: 'Roster has no guest', equal: () => '' },
   { command: /role (?:revoke|get) guest/, why: 'Roster has no role guest', equal: () => '' },

@@ -118,7 +118,7 @@ it.each(DURATIONS)('reads durations: %s', async (_name, read, bareMs?: number) =
 it('reads durations: agent', () => {
   // Its flags are limited to one hour.
   expect(['500ms', '1m30s', '0.025d', '300'].map(duration)).toEqual([500, 90_000, 2_160_000, 300]);
-  expect(() => duration('soon')).toThrow('Expected milliseconds or a time');
+  expect(() => duration('soon')).toThrow('Expected milliseconds or a duration');
 });
 
 describe('the renderer', () => {

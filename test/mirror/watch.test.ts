@@ -127,7 +127,7 @@ describe.each([
     await client.put('/w/a', '1');
     await expect.poll(() => summarize(items)).toEqual([2]);
     await confirmed();
-    expect(state.doubts).toContain('the watch stream is silent');
+    expect(state.doubts).toContain('the watch stream is not responding');
   });
 
   it.skipIf(isMissing)('ends with a reset when a proxy hides that the store was replaced', async () => {

@@ -29,7 +29,7 @@ describe('wrong usage', () => {
     [['--no-docker', '--endpoints', 'a:b:c'], /a:b:c/],
     [['exec', '--port', '1', '--endpoints', '://', '--', 'true'], /:\/\//],
     [['--deregister', 'never'], /Allowed choices are always, on-success/],
-    [['--docker', 'npipe://x'], /not a Docker address: "npipe:\/\/x"/],
+    [['--docker', 'npipe://x'], /invalid Docker address "npipe:\/\/x"/],
     [['exec'], /missing required argument 'command'/],
     [['exec', '--port', '65536', '--', 'true'], /Expected an integer from 0 to 65535/],
     [['exec', '--', 'true'], /no port specified: set --port or the PORT environment variable/],

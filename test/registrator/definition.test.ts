@@ -75,12 +75,12 @@ service:
     [
       'an interval that is too short',
       one({ check: { tcp: true, interval: 99 } }),
-      /^service\[0\]\.check\.interval: expected 100/,
+      /^service\[0\]\.check\.interval: expected a duration between 100 /,
     ],
     [
       'an invalid duration',
       one({ check: { tcp: true, timeout: '1 hour' } }),
-      /^service\[0\]\.check\.timeout: expected 10 /,
+      /^service\[0\]\.check\.timeout: expected a duration between 10 /,
     ],
     [
       'an invalid status',

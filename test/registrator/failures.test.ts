@@ -100,7 +100,7 @@ describe('why a service fails', () => {
       const { agent } = await start({ layouts }, client);
       await agent.ready;
       expect(await failures()).toEqual({});
-      expect(await tell('geo')).toMatchObject({ code: 0, stdout: 'No agent reports a failing instance.\n' });
+      expect(await tell('geo')).toMatchObject({ code: 0, stdout: 'No failing instances reported.\n' });
       await say('\u001b[31mdisk full\u001b[0m\n');
       const record = (await eventually('the record', async () => (await failures())['geo/h1:geo:80']))!;
       const since = expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/);

@@ -59,6 +59,8 @@ describe('FileSource', () => {
     await writeFile(join(folder, 'notes.txt'), 'no service');
     start();
     await eventually('ready', () => ready);
+    // New files are read once they have settled, which can happen in any order.
+    reports.sort((a, b) => a.file.localeCompare(b.file));
     expect(reports.map((report) => report.services)).toEqual([
       [
         {

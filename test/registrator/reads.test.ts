@@ -94,7 +94,7 @@ describe('the client library', () => {
     try {
       const registration = await own.register('shop', { port: 80, address: '10.0.0.1', reads: ['/config/tax'] });
       await expect.poll(() => warnings).toHaveLength(1);
-      expect(warnings[0]).toMatch(/^the store does not tell which keys shop reads: .*permission denied/);
+      expect(warnings[0]).toMatch(/^cannot report which keys shop reads: .*permission denied/);
       expect(registration.problem).toBeUndefined();
       await registration.close();
       expect(warnings).toHaveLength(1);

@@ -93,10 +93,10 @@ on: {<<: {x: merged}, y: 1}
     ['v.yaml', 'a: [1', 'v.yaml: '],
     ['v.json', '{"a": }', 'v.json: '],
     ['v.toml', 'a = ', 'v.toml: '],
-    ['v.yaml', '- a\n- b\n', 'v.yaml: expected names with values at the top level'],
-    ['v.yaml', Buffer.from('a: caf\xe9\n', 'latin1'), 'v.yaml: line 1 is not UTF-8'],
-    ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: the value of /a is not UTF-8'],
-    ['v.json', `${'{"a":'.repeat(DEPTH_MAX + 1)}1${'}'.repeat(DEPTH_MAX + 1)}`, 'levels of maps'],
+    ['v.yaml', '- a\n- b\n', 'v.yaml: expected key-value pairs at the top level'],
+    ['v.yaml', Buffer.from('a: caf\xe9\n', 'latin1'), 'v.yaml: line 1 is not valid UTF-8'],
+    ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: the value of /a is not valid UTF-8'],
+    ['v.json', `${'{"a":'.repeat(DEPTH_MAX + 1)}1${'}'.repeat(DEPTH_MAX + 1)}`, 'levels of nested maps'],
   ])('%s with %j is refused', (name, text, message) => {
     expect(() => values(text, name)).toThrow(message);
   });

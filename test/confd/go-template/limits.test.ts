@@ -6,8 +6,8 @@ import { TEMPLATE_DEPTH_MAX } from '../../../lib/go-template/executor.ts';
 import { runs } from '../../support/tier.ts';
 import { render } from './render.ts';
 
-const loops = `the template was stopped after ${STEPS_MAX} steps`;
-const growsText = `a text of more than ${TEXT_BYTES_MAX} bytes`;
+const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
+const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
 const growsList = `a list of more than ${ITEMS_MAX} items`;
 
 describe('the limits on Go templates', () => {

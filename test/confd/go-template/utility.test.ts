@@ -70,15 +70,15 @@ const cases: readonly (readonly [string, string])[] = [
 ];
 
 const mistakes: readonly (readonly [string, string])[] = [
-  ['{{ternary "a" "b" "true"}}', 'ternary: the condition is neither true nor false'],
-  ['{{fromJson "{"}}', 'fromJson: the text is not JSON'],
+  ['{{ternary "a" "b" "true"}}', 'ternary: the condition must be a boolean'],
+  ['{{fromJson "{"}}', 'fromJson: invalid JSON'],
   ['{{regexMatch "(" "x"}}', 'regexMatch: the pattern is not a valid regular expression'],
-  ['{{regexMatch "^(a+)+$" (print (repeat 50 "a") "!")}}', 'regexMatch: the pattern takes more than 100 ms'],
-  ['{{repeat 99999999999 "ab"}}', 'repeat: the template creates a text of more than'],
-  ['{{indent 99999999999 "ab"}}', 'indent: the template creates a text of more than'],
+  ['{{regexMatch "^(a+)+$" (print (repeat 50 "a") "!")}}', 'regexMatch: pattern matching timed out after 100 ms'],
+  ['{{repeat 99999999999 "ab"}}', 'repeat: the template creates a string of more than'],
+  ['{{indent 99999999999 "ab"}}', 'indent: the template creates a string of more than'],
   ['{{keys "a"}}', 'keys: expected a map, but the value is of type string'],
   ['{{append "a" 1}}', 'append: expected a list, but the value is of type string'],
-  ['{{include "header.tmpl"}}', 'include: there is no file "header.tmpl" in the templates folder'],
+  ['{{include "header.tmpl"}}', 'include: file "header.tmpl" not found in the templates directory'],
 ];
 
 const bytes = (text: string) => Buffer.from(text).toString('latin1');

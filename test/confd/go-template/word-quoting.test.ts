@@ -38,9 +38,9 @@ describe.each(['go', 'handlebars'] as const)('the quoting functions of %s templa
   });
 
   it.each([
-    ['shellQuote', 'a\0', 'zero byte'],
-    ['nginxQuote', 'a$b', 'nginx would read the dollar sign'],
-    ['systemdQuote', 'a$b', 'with shellQuote into a file for EnvironmentFile='],
+    ['shellQuote', 'a\0', 'NUL byte'],
+    ['nginxQuote', 'a$b', 'a dollar sign, which nginx treats as a variable'],
+    ['systemdQuote', 'a$b', 'use shellQuote and an EnvironmentFile= instead'],
     ['haproxyName', '', 'the name is empty'],
   ])('%s refuses %j', (name, value, message) => {
     expect(() => apply(name, value)).toThrow(new RegExp(`${name}: .*${message}`));

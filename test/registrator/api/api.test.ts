@@ -201,7 +201,7 @@ describe('the API for programs that register themselves', () => {
     const body = { name: 'a', port: 1 };
     expect(await ask('POST', '/services', body, { origin: 'https://evil.example' })).toEqual({
       status: 403,
-      text: 'the request comes from a page of another site (Origin: https://evil.example)\n',
+      text: 'cross-origin requests are not allowed (Origin: https://evil.example)\n',
     });
     expect((await ask('POST', '/services', body, { origin: url })).status).toBe(200);
     const status = (host: string) =>
@@ -229,6 +229,6 @@ describe('the API for programs that register themselves', () => {
         .end();
     });
     expect(status).toBe(200);
-    await expect(start({ api: { path } })).rejects.toThrow('another process listens');
+    await expect(start({ api: { path } })).rejects.toThrow('another process is already listening');
   });
 });

@@ -80,6 +80,6 @@ describe("filters of Consul's API", () => {
   it('give all patterns of an expression one time limit', () => {
     const slow = [{ Service: { ID: `${'a'.repeat(50)}!` } }];
     const patterns = Array.from({ length: 50 }, () => 'Service.ID matches "^(a+)+$"').join(' or ');
-    expect(answer(patterns, slow)).toContain('takes more than');
+    expect(answer(patterns, slow)).toContain('timed out after');
   });
 });

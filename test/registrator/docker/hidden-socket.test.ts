@@ -13,7 +13,7 @@ it('names a socket that the agent may not use, and the remedy', async (context) 
     ['mount', 'net'],
     [...clean, 'sh', '-c', script, process.execPath, rosterMain, ...agent],
   );
-  const remedy = 'no permission to use /run/podman/podman.sock; run the agent as the user of Podman';
+  const remedy = 'permission denied for /run/podman/podman.sock; run the agent as the same user as Podman';
   await expect.poll(() => contained.output).toContain(remedy);
   await contained.end('SIGKILL');
 });

@@ -55,7 +55,5 @@ it('uses the current context of Docker if there is no socket', async () => {
   expect(found({})).toEqual({ docker: 'unix:///run/user/7/docker.sock' });
   expect(found({}, '/var/run/docker.sock')).toEqual({ docker: '/var/run/docker.sock' });
   expect(found({ DOCKER_CONTEXT: 'default' })).toEqual({ docker: '/var/run/docker.sock' });
-  expect(() => found({ DOCKER_CONTEXT: 'gone' })).toThrow(
-    /cannot use Docker's context "gone": .*; set the address with/,
-  );
+  expect(() => found({ DOCKER_CONTEXT: 'gone' })).toThrow(/cannot use Docker context "gone": .*; set the address with/);
 });

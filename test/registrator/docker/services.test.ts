@@ -133,7 +133,7 @@ describe('published ports', () => {
 
   it('a port bound to loopback is left out, unless that is allowed', () => {
     const bound = container({ NetworkSettings: { Ports: { '80/tcp': [{ HostIp: '127.0.0.1', HostPort: '81' }] } } });
-    expect(reasons(bound)).toMatchObject({ '80/tcp': expect.stringMatching(/127\.0\.0\.1 only.*--allow-loopback/) });
+    expect(reasons(bound)).toMatchObject({ '80/tcp': expect.stringMatching(/only on 127\.0\.0\.1.*--allow-loopback/) });
     expect(places(bound, address('1.2.3.4'))).toEqual([]);
     expect(places(bound, address('127.0.0.1'))).toEqual(['web h1:web-1:80 127.0.0.1:81']);
     expect(places(bound, { allowLoopback: true })).toEqual(['web h1:web-1:80 127.0.0.1:81']);
@@ -463,8 +463,8 @@ describe('values from the engine', () => {
     expect(engineAddress('tcp://[fd00::1]')).toEqual({ host: 'fd00::1', port: 2375 });
     expect(engineAddress('tcp://:2375')).toEqual({ host: 'localhost', port: 2375 });
     expect(engineAddress('tcp://h:80/engine/')).toEqual({ host: 'h', port: 80, basePath: '/engine' });
-    expect(() => engineAddress('npipe:////./pipe/docker_engine')).toThrow(/not a Docker address/);
-    expect(() => engineAddress('ssh://user@host')).toThrow(/forward the engine's socket with ssh -L/);
+    expect(() => engineAddress('npipe:////./pipe/docker_engine')).toThrow(/invalid Docker address/);
+    expect(() => engineAddress('ssh://user@host')).toThrow(/forward the Docker socket with ssh -L/);
   });
 
   it('negotiate() picks an API version that both sides know', () => {

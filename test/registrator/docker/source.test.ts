@@ -438,7 +438,7 @@ describe('limits', () => {
     await isReady();
     engine.emit('a', 'rename', { name: 'x'.repeat(EVENT_CHARS_MAX) });
     await eventually('a warning', () =>
-      log.reasons.some((reason) => reason.startsWith('the engine sent an event of more than')),
+      log.reasons.some((reason) => reason.startsWith('received an event longer than')),
     );
     await eventually('subscribed again', () => engine.streams === 1);
     await sees({ a: [engine.start('a')] });
