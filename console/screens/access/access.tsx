@@ -55,13 +55,18 @@ export function Screen(): JSX.Element {
   );
 }
 
+/** The built-in root role is neither listed nor counted. */
+function listedRoles({ roles }: Access): Role[] {
+  return roles.filter(({ name }) => name !== ROOT);
+}
+
 /** Names that the sentence lists. */
 const NAMED_MAX = 3;
 
 function Lede({ access: known }: { access: Access }): JSX.Element {
   const [asking, ask] = useState(false);
   const isOn = session.value!.auth;
-  const { users, roles } = known;
+  const { users } = known;
   const mighty = users.filter((user) => user.roles.includes(ROOT)).map(({ name }) => name);
   const title =
     mighty.length > NAMED_MAX
@@ -76,7 +81,7 @@ function Lede({ access: known }: { access: Access }): JSX.Element {
         {isOn
           ? t('Authentication is enabled, with {users} and {roles}. Each user’s roles determine their permissions.', {
               users: count(users.length, '{n} user', '{n} users'),
-              roles: count(roles.length, '{n} role', '{n} roles'),
+              roles: count(listedRoles(known).length, '{n} role', '{n} roles'),
             })
           : t(
               'Anyone who can connect has full access. Create users and roles and configure your clients before you enable authentication.',
@@ -191,9 +196,9 @@ function Users({ access: { users } }: { access: Access }): JSX.Element {
   );
 }
 
-function Roles({ access: { roles } }: { access: Access }): JSX.Element {
+function Roles({ access: known }: { access: Access }): JSX.Element {
   const [open, setOpen] = useState<Role | 'new'>();
-  const shownRoles = roles.filter(({ name }) => name !== ROOT);
+  const shownRoles = listedRoles(known);
   return (
     <section class="part" aria-label={t('Roles')}>
       <div class="top">
