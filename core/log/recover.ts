@@ -247,7 +247,7 @@ class Recovery {
     if (rest.contradiction !== undefined) return this.#contradiction(segment, named, rest.contradiction);
     if (inUse) return undefined;
     if (!named && !this.#isRecycled(segment) && !hasOnlyABadHeader(segment)) {
-      const text = `the header of ${segment.name} is damaged, and its content is lost`;
+      const text = `the header of ${segment.name} is damaged, and the file's records are lost`;
       return logDamage('damaged-header', segment.name, 0, text);
     }
     this.#dropUnused(segment, named, rest);

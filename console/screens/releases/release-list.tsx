@@ -89,7 +89,7 @@ function describeRelease({ number, record }: PastRelease, state: ReleasedState):
   const [, some, all] = /^(\d+) of (\d+)$/.exec(canary) ?? [];
   if (number === getCanaryRelease(state)) notes.push(t('in canary'));
   else if (number === state.record.release) notes.push(t('stable'));
-  else if (ended === 'back' && some && all) notes.push(t('canary on {some} of {all}, aborted', { some, all }));
+  else if (ended === 'back' && some && all) notes.push(t('aborted canary on {some} of {all} instances', { some, all }));
   return notes.length === 0 ? '' : `(${notes.join(', ')})`;
 }
 

@@ -36,7 +36,11 @@ export function DeletePrefix(): JSX.Element {
       return count(deleted, '{n} key deleted', '{n} keys deleted');
     });
   return (
-    <Tool title={t('Delete keys')} text={t('Delete keys by prefix. You confirm the count first.')} work={work}>
+    <Tool
+      title={t('Delete keys')}
+      text={t('Delete all keys under a prefix. You can review the number of keys before they are deleted.')}
+      work={work}
+    >
       <form class="acts" onSubmit={submit}>
         <input class="field mono" name="prefix" required placeholder="/config/old/" aria-label={t('Prefix')} />
         <button type="submit" class="btn danger" disabled={work.busy}>

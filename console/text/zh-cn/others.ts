@@ -46,7 +46,8 @@ export const others: Readonly<Record<string, string>> = {
   'No keys match this prefix.': '没有匹配此前缀的键。',
   '{n} of {all} deleted': '已删除 {n} / {all}',
   'Delete keys': '删除键',
-  'Delete keys by prefix. You confirm the count first.': '按前缀删除键。删除前需要确认数量。',
+  'Delete all keys under a prefix. You can review the number of keys before they are deleted.':
+    '删除某个前缀下的所有键。删除前可以先确认键的数量。',
   '{n} keys deleted': '已删除 {n} 个键',
   'Delete {n} keys?': '删除 {n} 个键？',
   'The operation failed.': '操作失败。',

@@ -42,7 +42,7 @@ export const releases: Readonly<Record<string, string>> = {
     '检测到配置漂移：{keys}。当前值与稳定版本不一致。',
   'in canary': '灰度中',
   stable: '稳定版本',
-  'canary on {some} of {all}, aborted': '在 {all} 个中的 {some} 个上灰度，已中止',
+  'aborted canary on {some} of {all} instances': '曾在 {all} 个实例中的 {some} 个上灰度，已中止',
   'Release {n}': '版本 {n}',
   'Rollback to release {n}': '回滚至版本 {n}',
   'rollback to release {n}': '回滚至版本 {n}',

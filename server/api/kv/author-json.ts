@@ -67,6 +67,6 @@ export async function revisionAt(own: OwnRpcs, call: KvCall, time: string): Prom
     hint:
       first === 0 || first > time_ms
         ? `History starts ${first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`}.`
-        : 'A member was running an older version that did not record timestamps. Use ?rev instead.',
+        : 'At that time, a member was running an older version that did not record timestamps. Use ?rev instead.',
   });
 }

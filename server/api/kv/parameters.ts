@@ -81,7 +81,7 @@ const TABLE = [
     name: 'sort',
     kind: ['key', 'version', 'create', 'mod', 'value'],
     uses: ['list'],
-    text: 'Field to sort by. Defaults to `key`. Any other order requires reading the whole range before responding.',
+    text: 'Field to sort by. Defaults to `key`. For other fields, the server must read the whole range first.',
   },
   { name: 'order', kind: ['asc', 'desc'], uses: ['list'], text: 'Sort order. Defaults to ascending.' },
   {
@@ -100,7 +100,7 @@ const TABLE = [
     name: 'ttl',
     kind: 'number',
     uses: ['put'],
-    text: 'Seconds until the key expires, unless rewritten. A minimum applies; the response shows the granted TTL.',
+    text: 'Seconds until the key expires, unless it is written again. The server may raise this to its minimum TTL.',
   },
   { name: 'lease', kind: 'text', uses: ['put'], text: 'Attaches the key to the lease with this hexadecimal ID.' },
   {

@@ -163,7 +163,7 @@ export function removedText(id: bigint): string {
 }
 
 function foreignText(id: bigint): string {
-  return `the data directory of member ${hexId(id)} does not belong to this cluster: either the member or the cluster was restored from a snapshot without the other`;
+  return `the data directory of member ${hexId(id)} does not belong to this cluster: either the member or the rest of the cluster was restored from a snapshot, but not both`;
 }
 
 /** The reason why a member must stop, as reported by another one. */

@@ -184,7 +184,7 @@ export class PeerTransport implements Transport {
       this.#contradictedMs = Number.POSITIVE_INFINITY;
       log.error(
         { member: hexId(by) },
-        'a peer reports that this member is not part of its cluster, but this cluster is healthy. The peer may have been started with --force-new-cluster; stop it, remove it, and add it again',
+        'a peer reports that this member is not part of its cluster, but this cluster is healthy. The peer may have been started with --force-new-cluster; stop that peer, remove it from the cluster, and add it again',
       );
       return;
     }

@@ -49,7 +49,7 @@ export const proxyFlags = {
   namespace: literal('', 'prefix to add to all keys in requests and strip from responses'),
   'advertise-client-url': text(
     '127.0.0.1:23790',
-    'address to return in member lists in place of the cluster members (empty: list the members)',
+    'proxy address to return in member list responses (empty: return the cluster members)',
   ),
   'resolver-prefix': literal('', 'key prefix under which proxies register themselves in the store'),
   'resolver-ttl': whole(0, 0, UINT32_MAX, "TTL of the proxy's registration, in seconds"),

@@ -96,7 +96,7 @@ function remedy({ appliedIndex, confState, membership }: StateMachine, memberId:
   }
   if (voters.length === 2) {
     const other = membership.members.find(({ ID }) => ID !== memberId)?.name ?? 'the other member';
-    return `All acknowledged writes are on ${other}: restart it once with --force-new-cluster, then add this member again with an empty data directory`;
+    return `All acknowledged writes are on ${other}: restart that member once with --force-new-cluster, then add this member again with an empty data directory`;
   }
   return addAgain(memberId);
 }

@@ -43,7 +43,7 @@ export async function checkOtherMembers(root: string, member: EtcdMember, option
   const found = problems.filter((problem) => problem !== undefined);
   if (found.length === 0) return;
   throw refusal(
-    `--force-new-cluster: ${found.join('; ')}. A running member would continue with different data, so stop all members of the old cluster first. If you have verified that a member is stopped, run roster convert with --assume-stopped NAME`,
+    `--force-new-cluster: ${found.join('; ')}. A running member would diverge from the new cluster, so stop all members of the old cluster first. If you have verified that a member is stopped, run roster convert with --assume-stopped NAME`,
   );
 }
 

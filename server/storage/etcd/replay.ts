@@ -72,7 +72,7 @@ interface Rules {
 }
 
 const FAILED_READ =
-  'it is a transaction with an invalid read, which etcd may have applied on this member although the member that received it rejected it';
+  'it is a transaction with an invalid read, which the receiving member rejected but this member may have applied';
 
 /**
  * Members that did not receive a transaction may remove its reads before they check and apply it. Returns that form, or
@@ -99,7 +99,7 @@ function apply(
     if (writes !== undefined && isPermitted(machine, writes, has)) throw cannotReplay(index, FAILED_READ);
     if (alarms.active.length === 0 || has('checks permissions during an alarm')) return false;
     // Older versions skip the checks from the moment the alarm is raised until they restart.
-    throw cannotReplay(index, 'etcd may have skipped its permission check because of an alarm; disarm the alarm');
+    throw cannotReplay(index, 'etcd may have skipped the permission check because of an alarm; disarm the alarm');
   }
   const grant = request.auth_role_grant_permission;
   if (grant !== undefined) return grantPermission(machine, grant, has);

@@ -67,7 +67,7 @@ export async function addV2Keys(machine: StateMachine, v2: V2Store, options: V2O
   }
   if (v2Missing.length > 0 && options.dropV2Conflicts !== true) {
     throw refusal(
-      `these v2 keys conflict with v3 keys, or have names that are not UTF-8 or too deeply nested: ${listOf(v2Missing)}. Roster has one store for both APIs. Rename or delete the keys in etcd, or run roster convert with --drop-v2-conflicts to omit them, or with --drop-v2-keys to omit all v2 keys`,
+      `these v2 keys conflict with v3 keys, are nested too deeply, or have names that are not valid UTF-8: ${listOf(v2Missing)}. Roster has one store for both APIs. Rename or delete the keys in etcd, or run roster convert with --drop-v2-conflicts to omit them, or with --drop-v2-keys to omit all v2 keys`,
     );
   }
   return { v2Keys, v2Missing };

@@ -133,7 +133,7 @@ function certificateFault({ credentials: { own } }: Tls, code: string): string {
   if (validFrom !== undefined && Date.parse(validFrom) > Date.now()) return `it is not valid before ${validFrom}`;
   return code === 'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED'
     ? 'the CA certificate has expired, or the clocks are out of sync'
-    : 'unknown CA, or not valid for the requested host';
+    : 'its CA is not trusted, or it is not valid for the requested host';
 }
 
 /**
