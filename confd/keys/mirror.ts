@@ -112,7 +112,7 @@ export class Mirror implements KeySource {
 
   get trouble(): string | undefined {
     const { size } = this.#retained;
-    const retained = `the rendered files still use ${size} ${size === 1 ? 'key' : 'keys'} that the store has lost`;
+    const retained = `the rendered files still use ${size} ${size === 1 ? 'key' : 'keys'} lost in a restore or rebuild`;
     return describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
   }
 
@@ -223,7 +223,7 @@ export class Mirror implements KeySource {
   }
 
   #release(keys: readonly string[]): void {
-    if (keys.length > 0) this.#log.info({ keys: keys.length }, 'dropping the keys that the store has lost');
+    if (keys.length > 0) this.#log.info({ keys: keys.length }, 'dropping keys lost in a restore or rebuild');
     this.#publish(
       keys.flatMap((key) => this.#stored.delete(key) ?? []),
       this.#newestRevision(),
@@ -264,7 +264,7 @@ export class Mirror implements KeySource {
       else if (update.kind === 'progress') this.#advance(range, update.revision);
       else {
         if (update.cause === 'gap')
-          this.#log.info({}, 'the store has compacted undelivered changes; listed the keys again');
+          this.#log.info({}, 'the watch missed changes that have been compacted; reloaded the keys');
         range.checkpoint = update.checkpoint;
         // A list made in the meantime may be newer.
         if (update.cause !== 'reset' && range.frontier > update.revision) continue;

@@ -214,7 +214,7 @@ export class TargetFile {
     if (mode === undefined) return OWNER_ONLY;
     if ((mode & OTHERS) !== 0) {
       const text =
-        'the file contains a secret, so its permissions for other users are removed; set owner, group or mode in ' +
+        'removing access for other users because the file contains a secret; set owner, group or mode in ' +
         'the resource';
       this.#settings.log.warn({ dest: this.#dest }, text);
     }

@@ -40,7 +40,7 @@ export function addDiffCommand(program: Command, context: Context): void {
     .description('Compares a prefix with another prefix, an earlier revision or a directory')
     .option('--rev1 <n>', 'revision of the first prefix; 0 for the latest', integer('rev1'), 0)
     .option('--rev2 <n>', 'revision of the second prefix; 0 for the latest', integer('rev2'), 0)
-    .option('--dir <directory>', 'compare with a directory, read the same way as by apply')
+    .option('--dir <directory>', 'compare with a directory; files map to keys as in rosterctl apply')
     .option('--at <time>', 'read the first prefix as of this time, such as "yesterday 18:00" or "2h ago"');
   folderFlags(command)
     .option('--own', "include Roster's internal keys when comparing a single prefix")

@@ -111,7 +111,7 @@ function reachability({ members, examined }: Examination): Finding[] {
   }
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   if (voters > 0 && voters % 2 === 0) {
-    const text = `${voters} voting members tolerate no more failures than ${voters - 1} would`;
+    const text = `${voters} voting members provide the same fault tolerance as ${voters - 1}`;
     found.push(warning(text, 'Add or remove a member so that the number of voters is odd.'));
   }
   return found;

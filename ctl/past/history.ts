@@ -58,8 +58,8 @@ The table lists the newest change first. "(unverified)" marks a name that the
 client reported without authenticating. Compaction removes all but the latest
 change to each key. etcd does not record authors or timestamps.
 
-JSON output lists the newest change last. So does piped output for a single key,
-which has one line per change; use -w table to get the table instead.
+JSON output lists the newest change last. Piped output for a single key has one
+line per change, also with the newest last; use -w table to get the table.
 
 Examples:
   $ rosterctl history /app/port                # who changed this last?

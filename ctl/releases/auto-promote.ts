@@ -32,7 +32,8 @@ export function addAutoPromoteFlags(command: Command): Command {
   return command
     .option(
       '--promote-after <duration>',
-      'wait this long, such as 10m, then promote the canary if it is healthy, or abort it (alias: --everyone-after)',
+      'monitor the canary for this long, such as 10m; promote it if healthy or abort it if not ' +
+        '(alias: --everyone-after)',
     )
     .addOption(new Option('--everyone-after <duration>').hideHelp());
 }
@@ -91,5 +92,6 @@ function describeFailure(failure: CanaryFailure, release: number, after: string)
   if (failure.kind === 'rejected') return `${failure.name} rejected release ${release}: ${failure.why}`;
   if (failure.kind === 'no-instances') return `no canary instances remain for release ${release}`;
   const { names } = failure;
-  return `${plural(names.length, 'instance')} did not apply release ${release} within ${after} (including ${names[0]})`;
+  const others = names.length > 1 ? ` and ${plural(names.length - 1, 'other instance')}` : '';
+  return `instance ${names[0]}${others} did not apply release ${release} within ${after}`;
 }

@@ -55,7 +55,7 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
     case 'no-subscribers':
       return {
         message: `no instances are subscribed to ${name}: nothing was published`,
-        hint: 'name each instance: use client.config(PREFIX, { instance: NAME }) or roster confd --publish state',
+        hint: 'to subscribe an instance, use client.config(PREFIX, { instance: NAME }) or roster confd --publish state',
       };
     case 'no-match':
       return {

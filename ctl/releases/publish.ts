@@ -96,7 +96,9 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     showOutcome(context, prefix, outcome, flags);
     return outcome.release;
   }
-  throw new CommandError(`${shownKey(prefix)} changed during each of ${ATTEMPTS_MAX} attempts: nothing was published`);
+  throw new CommandError(
+    `${shownKey(prefix)} kept changing; gave up after ${ATTEMPTS_MAX} attempts: nothing was published`,
+  );
 }
 
 function planRequest(now: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
@@ -195,6 +197,6 @@ function assertNotOvertaken(first: Configuration, now: Configuration, { changes 
 function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
   showDriftConflicts(context, plan, flags);
   const failure = new CommandError(`found ${plural(plan.conflicts.length, 'conflict')}: nothing was changed`);
-  failure.hint = `use --force to overwrite the drift, or keep it: rosterctl config publish ${shownKey(place.prefix)} -m MESSAGE`;
+  failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shownKey(place.prefix)} -m MESSAGE`;
   return failure;
 }

@@ -44,9 +44,9 @@ function keyLine(layout: Layout, service: Service): string {
   try {
     const pair = layout.pair(service);
     if (pair !== undefined) return `${pair.key} = ${pair.value}`;
-    return `no key under ${layout.root} while the instance state is ${service.state}`;
+    return `no key is written under ${layout.root} while the instance state is ${service.state}`;
   } catch (error) {
-    if (error instanceof LayoutError) return `no key under ${layout.root}: ${error.message}`;
+    if (error instanceof LayoutError) return `no key is written under ${layout.root}: ${error.message}`;
     throw error;
   }
 }

@@ -21,7 +21,7 @@ export async function liveStates({ host, port }: { host: string; port: number })
 /** Describes the state of a service for people. */
 export function liveText(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
   const live = states.get(`${service.name}/${service.id}`);
-  if (live === undefined) return 'the running agent does not know this instance';
+  if (live === undefined) return 'the running agent has no record of this instance';
   if (!live.held) return `the running agent reports this instance as ${live.state}`;
   return (
     'the running agent is keeping this unhealthy instance registered because too many instances are failing at ' +

@@ -200,7 +200,7 @@ describe('a renderer with sealed values', () => {
     await define(PASSWORD, 'backup = true\ncheck_cmd = "cp -p {{src}} OUT/staged"');
     await onetime();
     expect(await Promise.all(['x', 'staged', 'x.bak'].map(modeOf))).toEqual([0o640, 0o640, 0o600]);
-    expect(said).toContain('its permissions for other users are removed');
+    expect(said).toContain('removing access for other users because the file contains a secret');
     await define(PASSWORD, 'mode = "0644"');
     await onetime();
     expect(await modeOf('x')).toBe(0o644);

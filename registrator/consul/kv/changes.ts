@@ -140,7 +140,7 @@ export class Changes {
 
   #failWaiters(): void {
     const fields = { prefix: this.#root, queries: this.#waiting.size };
-    this.#log.warn(fields, 'cannot confirm that the watch is up to date; failing blocking queries');
+    this.#log.warn(fields, 'cannot confirm that the watch is up to date; blocking queries will return an error');
     for (const { fail } of this.#waiting) fail();
   }
 
