@@ -2,6 +2,7 @@
 import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
+import { wrapped } from '../../lib/flags/help.ts';
 import type { Flag } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 
@@ -69,7 +70,7 @@ const OPERATION = {
     ...oneOf(
       'none',
       ['none', 'state', 'output'],
-      'publish template state, or state and output, to the store (default none; state if no value is given)',
+      'report to the store: the state of each file, or also its output (default none; state if no value is given)',
     ),
     bareValue: 'state',
   },
@@ -178,19 +179,26 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>
 /** Returns the text of `--help`. */
 export function usage(): string {
   const sections = Object.entries(SECTIONS).map(([title, settings]) => {
-    const lines = Object.entries(settings).map(
-      ([name, { takes = '', help }]) => `  --${`${name} ${takes}`.padEnd(26)}${help}`,
-    );
+    const lines = Object.entries(settings).map(([name, setting]) => describeSetting(name, setting));
     return `${title}:\n${lines.join('\n')}\n`;
   });
   return `usage: roster confd [flags]
-       roster confd status --listen ADDRESS   show the status of a running renderer
+       roster confd status --listen ADDRESS   show a running renderer's status
 
 Renders the confd templates defined in conf.d/*.toml whenever their keys change.
 
 ${sections.join('\n')}
 Flags can also be set in confd.toml or as environment variables, such as
 CONFD_LOG_LEVEL.
-Accepted for confd compatibility but ignored: ${Object.keys(IGNORED_SETTINGS).join(' ')}.
+Accepted for confd compatibility but ignored:
+${wrapped(Object.keys(IGNORED_SETTINGS), 2)}
 `;
+}
+
+const HELP_COLUMN = 30;
+
+function describeSetting(name: string, { takes = '', help }: Pick<Setting<unknown>, 'takes' | 'help'>): string {
+  const label = `  --${name} ${takes}`.trimEnd();
+  const text = wrapped(help.split(' '), HELP_COLUMN);
+  return label.length < HELP_COLUMN ? label + text.slice(label.length) : `${label}\n${text}`;
 }

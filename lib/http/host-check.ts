@@ -27,7 +27,7 @@ function findRejection(host: string, origin: string | undefined, names: readonly
   const name = normalizeName(host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1'));
   const isAllowed = names.some((own) => name === own || (own.startsWith('.') && name.endsWith(own)));
   if (!isPrivateName(name) && !isAllowed) {
-    return `Host header "${name}" is not allowed; use this node's IP address or hostname, or start the agent with --allow-host ${name}`;
+    return `Host header "${name}" is not allowed; use this node's IP address or hostname, or add the flag --allow-host ${name}`;
   }
   if (origin === undefined || origin.replace(/^https?:\/\//, '') === host) return undefined;
   return `cross-origin requests are not allowed (Origin: ${origin})`;
