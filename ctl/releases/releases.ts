@@ -6,7 +6,7 @@ import { defaults } from '../../core/wire/binary.ts';
 import { KeyValue as KeyValueType } from '../../core/wire/messages.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { type Configuration, ReleaseReader } from '../../model/releases/reader.ts';
-import type { Release, ReleaseRecord } from '../../model/releases/release.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import { decodeValues } from '../../model/releases/values.ts';
 import type { Store } from '../../model/store.ts';
@@ -95,6 +95,6 @@ export function toPair(key: ByteString, value: ByteString): KeyValue {
 
 /** Labels a release that republishes release `number`. Only a return to a formerly stable release is a rollback. */
 export function describeSource(number: number, record: ReleaseRecord | undefined): string {
-  const wasStable = record !== undefined && (record.canary === undefined || record.ended === 'everyone');
+  const wasStable = record !== undefined && wasEverStable(record);
   return wasStable ? `(rollback to release ${number})` : `(copy of release ${number})`;
 }

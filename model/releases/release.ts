@@ -102,3 +102,8 @@ function isBase64(text: string): boolean {
     return false;
   }
 }
+
+/** False for a canary that is running or was aborted. Republishing such a release is not a rollback. */
+export function wasEverStable({ canary, ended }: ReleaseRecord): boolean {
+  return canary === undefined || ended === 'everyone';
+}

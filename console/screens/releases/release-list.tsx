@@ -1,5 +1,6 @@
-/** All releases that are kept, and the way back to each. */
+/** Lists the retained releases, with a rollback button for each. */
 import type { JSX } from 'preact';
+import { wasEverStable } from '../../../model/releases/release.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { personOf } from '../../fleet/problems.ts';
@@ -52,9 +53,9 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
                 href={address('releases', prefix, { release: release.number })}
                 aria-current={release.number === chosen ? 'true' : undefined}
               >
-                {titleOf(release)}
+                {titleOf(release, releases)}
               </a>{' '}
-              <span class="soft">{describeRelease(release, state)}</span>
+              <span class="soft">{describeRelease(release, releases, state)}</span>
             </td>
             <td class="by">{personOf(release.by)}</td>
             <td class="soft">{when(release.time)}</td>
@@ -78,14 +79,28 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
   );
 }
 
-function titleOf({ record: { message, again }, number: n }: PastRelease): string {
-  if (message !== '') return message;
-  return again === undefined ? t('Release {n}', { n }) : t('Rollback to release {n}', { n: again });
+function isRollback(source: number, releases: readonly PastRelease[]): boolean {
+  return releases.some((release) => release.number === source && wasEverStable(release.record));
 }
 
-function describeRelease({ number, record }: PastRelease, state: ReleasedState): string {
-  const { again, message, ended, canary = '' } = record;
-  const notes = again === undefined || message === '' ? [] : [t('rollback to release {n}', { n: again })];
+function titleOf({ record: { message, again }, number: n }: PastRelease, releases: readonly PastRelease[]): string {
+  if (message !== '') return message;
+  if (again === undefined) return t('Release {n}', { n });
+  return isRollback(again, releases)
+    ? t('Rollback to release {n}', { n: again })
+    : t('Copy of release {n}', { n: again });
+}
+
+function describeRelease(
+  { number, record }: PastRelease,
+  releases: readonly PastRelease[],
+  state: ReleasedState,
+): string {
+  const { again: n, message, ended, canary = '' } = record;
+  const notes: string[] = [];
+  if (n !== undefined && message !== '') {
+    notes.push(isRollback(n, releases) ? t('rollback to release {n}', { n }) : t('copy of release {n}', { n }));
+  }
   const [, some, all] = /^(\d+) of (\d+)$/.exec(canary) ?? [];
   if (number === getCanaryRelease(state)) notes.push(t('in canary'));
   else if (number === state.record.release) notes.push(t('stable'));

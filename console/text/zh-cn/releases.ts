@@ -46,6 +46,8 @@ export const releases: Readonly<Record<string, string>> = {
   'Release {n}': '版本 {n}',
   'Rollback to release {n}': '回滚至版本 {n}',
   'rollback to release {n}': '回滚至版本 {n}',
+  'Copy of release {n}': '版本 {n} 的副本',
+  'copy of release {n}': '版本 {n} 的副本',
   'Release {n} for all instances': '版本 {n}，全量发布',
   'Roll back…': '回滚…',
   'Roll back': '回滚',
