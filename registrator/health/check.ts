@@ -39,7 +39,8 @@ export interface Check {
 
 export const CHECK_DEFAULTS = {
   intervalMs: 500,
-  timeoutMs: 1_000,
+  /** An overloaded fleet is slow everywhere at once, and must not fail all its checks. */
+  timeoutMs: 5_000,
   rise: 1,
   fall: 2,
   graceMs: 10_000,

@@ -17,19 +17,20 @@ export function isForbidden(address: string): boolean {
   return forbidden.check(address.replace(/%.*$/, ''), isIPv6(address) ? 'ipv6' : 'ipv4');
 }
 
-/** Resolves with the address to connect to for the host of a check. Rejects if that address is forbidden. */
-export type Resolver = (host: string) => Promise<string>;
+/** Resolves with the addresses to try for the host of a check, at least one. Rejects if all of them are forbidden. */
+export type Resolver = (host: string) => Promise<readonly string[]>;
 
-export const anyAddress: Resolver = async (host) => (isIP(host) === 0 ? (await lookup(host)).address : host);
+export const anyAddress: Resolver = async (host) =>
+  isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];
 
 /**
- * Rejects the addresses for which `refuses` returns true. The probe connects to the returned address, so a different
+ * Omits the addresses for which `rejects` returns true. The probe connects to the returned addresses, so a different
  * second DNS answer has no effect.
  */
-export function guardedResolver(refuses: (address: string) => boolean = isForbidden): Resolver {
+export function guardedResolver(rejects: (address: string) => boolean = isForbidden, resolve = anyAddress): Resolver {
   return async (host) => {
-    const address = await anyAddress(host);
-    if (!refuses(address)) return address;
+    const allowed = (await resolve(host)).filter((address) => !rejects(address));
+    if (allowed.length > 0) return allowed;
     throw new Error(
       `${host} is a link-local or cloud metadata address; use --allow-link-local-checks to allow the check`,
     );

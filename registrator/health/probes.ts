@@ -2,9 +2,10 @@
 import { spawn } from 'node:child_process';
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import { connect, isIP, isIPv6 } from 'node:net';
+import { connect, isIP, isIPv6, type LookupFunction } from 'node:net';
 import { connect as tlsConnect } from 'node:tls';
 import { Channel } from '../../client/grpc/channel.ts';
+import { messageOf } from '../../lib/host/log.ts';
 import { signalGroup } from '../../lib/host/signal-group.ts';
 import { CheckWarning, type Probe } from './check.ts';
 import type { Resolver } from './forbidden.ts';
@@ -46,18 +47,29 @@ function choiceText({ skipVerify, serverName }: TlsChoice): string {
   return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (certificate not verified)' : ''}`;
 }
 
+/** Makes Node.js try these addresses in turn (RFC 8305) instead of resolving the name again. */
+function dialOptions(addresses: readonly string[]): { autoSelectFamily: true; lookup: LookupFunction } {
+  const all = addresses.map((address) => ({ address, family: isIP(address) }));
+  return { autoSelectFamily: true, lookup: (_host, _options, give) => process.nextTick(give, null, all) };
+}
+
+/** If all addresses fail, the error has no message of its own. */
+function explain(error: Error): Error {
+  return error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; ')) : error;
+}
+
 /** Passes if a connection can be made; with `tls`, the handshake must succeed, too. */
 export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
   const { host, port, tls, skipVerify, serverName = isIP(host) === 0 ? host : undefined } = target;
   return {
     text: `${tls ? 'tls' : 'tcp'} ${host}:${port}${choiceText(target)}`,
     async run(timeoutMs) {
-      const address = await resolve(host);
+      const dial = dialOptions(await resolve(host));
       await new Promise<void>((done, fail) => {
         const servername = serverName === undefined ? {} : { servername: serverName };
         const socket = tls
-          ? tlsConnect({ host: address, port, rejectUnauthorized: !skipVerify, ...servername })
-          : connect({ host: address, port });
+          ? tlsConnect({ host, port, ...dial, rejectUnauthorized: !skipVerify, ...servername })
+          : connect({ host, port, ...dial });
         socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`connection timed out after ${timeoutMs} ms`)));
         socket.once(tls ? 'secureConnect' : 'connect', () => {
           // Close with FIN and read the server's greeting, because many servers log a reset as an error.
@@ -65,7 +77,7 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
           socket.resume();
           done();
         });
-        socket.on('error', fail);
+        socket.on('error', (error) => fail(explain(error)));
       });
     },
   };
@@ -137,22 +149,19 @@ async function send(
   signal: AbortSignal,
 ): Promise<{ status: number; location: string | undefined }> {
   const host = new URL(url).hostname.replace(/^\[(.*)\]$/, '$1');
-  const address = await resolve(host);
-  const found = { address, family: isIPv6(address) ? 6 : 4 };
+  const dial = dialOptions(await resolve(host));
   const options = {
     method,
     headers: { 'user-agent': 'roster-check', connection: 'close', ...headers },
     signal,
     agent: false,
-    // Node asks for one address or for a list, depending on its version and settings.
-    lookup: (_host: string, wanted: { all?: boolean }, give: (...answer: unknown[]) => void) =>
-      wanted.all ? give(null, [found]) : give(null, found.address, found.family),
+    ...dial,
   } as const;
   return new Promise((done, fail) => {
     const request = url.startsWith('https:')
       ? httpsRequest(url, { ...options, rejectUnauthorized: !skipVerify, servername: serverName } as object)
       : httpRequest(url, options as object);
-    request.on('error', fail);
+    request.on('error', (error) => fail(explain(error)));
     request.once('response', (response: IncomingMessage) => {
       response.destroy();
       done({ status: response.statusCode ?? 0, location: response.headers.location });
@@ -166,27 +175,34 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
   const { host, port, tls, skipVerify, service, serverName = isIP(host) === 0 ? host : undefined } = target;
   const name = Buffer.from(service);
   const request = name.length === 0 ? name : Buffer.concat([Buffer.from([0x0a, name.length]), name]);
+  const open = (address: string): Channel =>
+    new Channel({
+      address: { host: address, port },
+      authority: serverName ?? `${isIPv6(address) ? `[${address}]` : address}:${port}`,
+      tls: tls ? () => ({ rejectUnauthorized: !skipVerify, ...(serverName && { servername: serverName }) }) : undefined,
+      direct: true,
+    });
   return {
     text: `grpc ${host}:${port}/${service}${tls ? ' tls' : ''}${choiceText(target)}`,
     async run(timeoutMs) {
-      const address = await resolve(host);
-      const channel = new Channel({
-        address: { host: address, port },
-        authority: serverName ?? `${isIPv6(address) ? `[${address}]` : address}:${port}`,
-        tls: tls
-          ? () => ({ rejectUnauthorized: !skipVerify, ...(serverName && { servername: serverName }) })
-          : undefined,
-        direct: true,
-      });
+      const addresses = await resolve(host);
       const deadline = Date.now() + timeoutMs;
-      try {
-        if (!(await channel.connect(deadline)))
-          throw new Error(channel.reason || `connection timed out after ${timeoutMs} ms`);
-        const answer = await channel.unary({ path: GRPC_HEALTH, metadata: {}, deadline }, request);
-        if (!answer.equals(SERVING)) throw new Error('the server reports that it is not serving');
-      } finally {
-        channel.close();
+      const reasons: string[] = [];
+      for (const [at, address] of addresses.entries()) {
+        const channel = open(address);
+        const shareMs = (deadline - Date.now()) / (addresses.length - at);
+        try {
+          if (await channel.connect(Date.now() + shareMs)) {
+            const answer = await channel.unary({ path: GRPC_HEALTH, metadata: {}, deadline }, request);
+            if (!answer.equals(SERVING)) throw new Error('the server reports that it is not serving');
+            return;
+          }
+          reasons.push(channel.reason || `connection timed out after ${timeoutMs} ms`);
+        } finally {
+          channel.close();
+        }
       }
+      throw new Error(reasons.join('; '));
     },
   };
 }

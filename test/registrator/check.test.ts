@@ -146,7 +146,7 @@ describe('probes', () => {
     const port = await listen(createHttpServer((_request, response) => response.writeHead(302, { location }).end()));
     const resolve = async (host: string) => {
       if (host === 'localhost') throw new Error('forbidden');
-      return host;
+      return [host];
     };
     const place = { name: 'web', id: 'a', ip: '127.0.0.1', port };
     const { probe } = makeCheck({ http: '/', consul: true }, place, { ...context, resolve });
@@ -266,6 +266,28 @@ describe('probes', () => {
       await expect(probe.run(5_000)).rejects.toThrow(/--allow-link-local-checks/);
     }
     expect(connections).toBe(0);
+  });
+
+  it('tries every allowed address of a name', async () => {
+    const port = await listen(createHttpServer((_, response) => response.end()));
+    const runAt = (addresses: string[], definition: CheckDefinition, forbidden = '') => {
+      const resolve = guardedResolver(
+        (address) => address === forbidden,
+        async () => addresses,
+      );
+      return makeCheck(definition, { name: 'web', id: 'a', ip: 'web.test', port }, { ...context, resolve }).probe.run(
+        5_000,
+      );
+    };
+    for (const definition of [{ tcp: true }, { http: '/' }] as const) {
+      await runAt(['::1', '127.0.0.1'], definition);
+      await runAt(['127.0.0.2', '127.0.0.1'], definition);
+      await expect(runAt(['127.0.0.2', '127.0.0.3'], definition)).rejects.toThrow(/127\.0\.0\.2.*; .*127\.0\.0\.3/);
+      await expect(runAt(['127.0.0.2', '127.0.0.1'], definition, '127.0.0.1')).rejects.toThrow(
+        /ECONNREFUSED 127\.0\.0\.2/,
+      );
+    }
+    await expect(runAt(['127.0.0.2', '127.0.0.3'], { grpc: true })).rejects.toThrow(/refused.*; .*refused/i);
   });
 
   it('each probe describes its target', () => {
