@@ -1,8 +1,11 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
 import { type ExecOptions, runExec } from '../exec/exec.ts';
+import { CHECK_INTERVAL_MIN_MS } from '../files/definition.ts';
+import { CHECK_DEFAULTS } from '../health/check.ts';
+import type { CheckDefinition } from '../health/definition.ts';
 import { type CliContext, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
@@ -16,6 +19,10 @@ export interface ExecFlags extends ServiceFlags, StoreFlags {
   attr: Record<string, string>;
   drain: number;
   killAfter?: number;
+  checkHttp?: string;
+  checkGrpc?: true;
+  checkInterval?: number;
+  checkTimeout?: number;
 }
 
 export function addExecFlags(command: Command): Command {
@@ -39,7 +46,38 @@ export function addExecFlags(command: Command): Command {
       '--kill-after <time>',
       'kill the command if it is still running this long after the stop signal (default: never)',
       duration,
+    )
+    .optionsGroup('Health checks:')
+    .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
+    .option('--check-grpc', 'check the gRPC health service')
+    .option('--check-interval <time>', `time between checks (default: ${CHECK_DEFAULTS.intervalMs}ms)`, checkTime)
+    .option(
+      '--check-timeout <time>',
+      `time limit for each check (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
+      checkTime,
     );
+}
+
+function httpTarget(text: string): string {
+  if (text.startsWith('/') || (/^https?:\/\//.test(text) && URL.canParse(text))) return text;
+  throw new InvalidArgumentError('Expected a path, such as /health, or an http(s) URL.');
+}
+
+function checkTime(text: string): number {
+  const ms = duration(text);
+  if (ms < CHECK_INTERVAL_MIN_MS) throw new InvalidArgumentError(`Expected at least ${CHECK_INTERVAL_MIN_MS}ms.`);
+  return ms;
+}
+
+function readChecks(flags: ExecFlags, self: Command): CheckDefinition[] {
+  const { checkHttp: http, checkGrpc: grpc, checkInterval: interval, checkTimeout: timeout } = flags;
+  const checks: CheckDefinition[] = [];
+  if (http !== undefined) checks.push({ http, interval, timeout });
+  if (grpc !== undefined) checks.push({ grpc, interval, timeout });
+  if (checks.length === 0 && (interval ?? timeout) !== undefined) {
+    self.error('error: --check-interval and --check-timeout require --check-http or --check-grpc');
+  }
+  return checks;
 }
 
 export async function runWrapped(
@@ -61,6 +99,7 @@ export async function runWrapped(
     port: wanted === 0 ? await freePort() : wanted,
     attrs: flags.attr,
     drainMs: flags.drain,
+    checks: readChecks(flags, self),
   };
   if (flags.name !== undefined) options.name = flags.name;
   if (flags.id !== undefined) options.id = flags.id;

@@ -8,10 +8,11 @@ import { collectOrphans } from '../../lib/host/orphans.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { formatDefaultId } from '../../model/services/instance.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../agent.ts';
+import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import { anyAddress } from '../health/forbidden.ts';
 import { tcpProbe } from '../health/probes.ts';
 import type { Service } from '../service.ts';
-import type { Sink, Source } from '../source.ts';
+import type { Sink, Source, SourceContext } from '../source.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Stop } from './stop.ts';
 
@@ -38,6 +39,8 @@ export interface ExecOptions
   id?: string;
   tags?: readonly string[];
   attrs?: Readonly<Record<string, string>>;
+  /** Health checks, which start when the command listens. */
+  checks?: readonly CheckDefinition[];
   /** Milliseconds between the start of the drain and the stop signal to the command. */
   drainMs?: number;
   /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
@@ -62,7 +65,7 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   const service = commandService(options);
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
-  const source = new CommandSource(service);
+  const source = new CommandSource(service, options.checks ?? []);
   const agent = await startAgent(
     { ...options, sources: [source], sweepUnleased: false, coalesceMs: 0, callTimeoutMs: FAREWELL_MS },
     parts,
@@ -87,8 +90,8 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   // The command starts last, because it can cause signals at once.
   const group = new ProcessGroup(command, { ...process.env, PORT: String(port) }, parts.stdio ?? 'inherit', log);
   const readiness = new AbortController();
-  const ready = untilListening(options, log, readiness.signal).then((listens) => {
-    if (listens && !stop.begun) source.report();
+  const ready = untilListening(options, log, readiness.signal).then((listening) => {
+    if (listening !== undefined && !stop.begun) source.report(listening);
   });
   try {
     const code = await group.ended;
@@ -123,21 +126,30 @@ function commandService(options: ExecOptions): Service | undefined {
 /** The source for the one service of a wrapped command. */
 class CommandSource implements Source {
   readonly name = 'exec';
-  readonly #service: Service | undefined;
+  readonly #checks: readonly CheckDefinition[];
+  #service: Service | undefined;
   #sink: Sink | undefined;
+  #context: SourceContext | undefined;
   reported = false;
 
-  constructor(service: Service | undefined) {
+  constructor(service: Service | undefined, checks: readonly CheckDefinition[]) {
     this.#service = service;
+    this.#checks = checks;
   }
 
-  start(sink: Sink): void {
+  start(sink: Sink, context: SourceContext): void {
     this.#sink = sink;
+    this.#context = context;
   }
 
-  /** Called when the command listens. */
-  report(): void {
-    this.reported = this.#service !== undefined;
+  /** Called when the command listens on `ip`. The checks use that address: the registered one may be unreachable from here. */
+  report(ip: string): void {
+    const [service, context] = [this.#service, this.#context];
+    if (service !== undefined && context !== undefined && this.#checks.length > 0) {
+      const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
+      this.#service = { ...service, checks };
+    }
+    this.reported = service !== undefined;
     this.#set('up');
     this.#sink?.ready();
   }
@@ -164,11 +176,11 @@ function listen(signals: ExecParts['signals'], pass: (name: NodeJS.Signals) => v
 }
 
 /**
- * Resolves with true when the command accepts connections, and with false when aborted. The command must listen on the
+ * Resolves with the address on which the command accepts connections, or with undefined when aborted. The command must listen on the
  * host's address. If an IP address is configured, loopback is enough, because this host may be unable to
  * reach the configured address.
  */
-async function untilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<boolean> {
+async function untilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<string | undefined> {
   const { port } = options;
   const chosen = options.address?.find((rule) => rule.kind === 'ip')?.ip;
   // The address rules may choose a certain interface, and the command may listen only on that one.
@@ -184,7 +196,7 @@ async function untilListening(options: ExecOptions, log: Logger, signal: AbortSi
   while (!signal.aborted) {
     const places = chosen === undefined ? [host, '127.0.0.1'] : [chosen, '127.0.0.1', '::1'];
     const open = await Promise.all(places.map(answers));
-    if (chosen === undefined ? open[0] : open.includes(true)) return true;
+    if (chosen === undefined ? open[0] : open.includes(true)) return places[open.indexOf(true)];
     if (open.includes(true) && !warned) {
       warned = true;
       log.warn(
@@ -195,5 +207,5 @@ async function untilListening(options: ExecOptions, log: Logger, signal: AbortSi
     }
     await sleep(PROBE_INTERVAL_MS, signal);
   }
-  return false;
+  return undefined;
 }

@@ -33,6 +33,9 @@ describe('wrong usage', () => {
     [['exec'], /missing required argument 'command'/],
     [['exec', '--port', '65536', '--', 'true'], /Expected an integer from 0 to 65535/],
     [['exec', '--', 'true'], /no port specified: set --port or the PORT environment variable/],
+    [['exec', '--port', '1', '--check-http', 'up', '--', 'true'], /Expected a path, such as/],
+    [['exec', '--port', '1', '--check-grpc', '--check-interval', '5', '--', 'true'], /Expected at least 100ms/],
+    [['exec', '--port', '1', '--check-timeout', '2s', '--', 'true'], /require --check-http or --check-grpc/],
     [['exec', '--port', '1', '--attr', 'x', '--', 'true'], /Expected key=value/],
   ])('%j is refused with an explanation and exit status 2', async (argv, message) => {
     expect(await refused(...argv)).toMatch(message);

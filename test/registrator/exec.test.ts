@@ -100,6 +100,19 @@ describe('a wrapped command', () => {
     expect(events[1]).toBe(`delete ${prefix}/app/h1:app:${port}`);
   });
 
+  it('is deregistered while it hangs, if it has a health check', async () => {
+    const script = `let hangs = false;
+      process.on('SIGUSR2', () => (hangs = !hangs));
+      require('node:http').createServer((_, response) => hangs || response.end()).listen(process.env.PORT, '127.0.0.1');`;
+    void exec({ command: [process.execPath, '-e', script], checks: [{ http: '/', interval: 100, timeout: 1_000 }] });
+    await registered();
+    signals.emit('SIGUSR2');
+    await eventually('deregistered', async () => Object.keys(await pairs()).length === 0);
+    await expect(listens(port)).resolves.toBe(true);
+    signals.emit('SIGUSR2');
+    await registered();
+  });
+
   it('is deregistered before it receives the stop signal, by the drain time', async () => {
     const events = await recordEvents(client, prefix, stop.signal);
     const code = exec({ drainMs: 300 });
