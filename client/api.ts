@@ -98,6 +98,11 @@ export interface KeepLeaseOptions extends CallOptions {
   onUnreachable?: (error: RosterError) => void;
   /** Called at the first renewal after any interruption. The store may have been restored, with the lease but not all its keys. */
   onResumed?: () => void;
+  /**
+   * Called when a whole TTL has passed without an answered renewal. With this option, the lease is not lost then:
+   * renewals continue until the store reports that it has expired. Never use it for a lock.
+   */
+  onOverdue?: () => void;
 }
 
 /** A lease that is renewed until it is closed, revoked or lost. */
@@ -107,7 +112,7 @@ export interface KeptLease {
   /**
    * Fires once when the lease is lost: the server no longer knows it, or a whole TTL has passed since the last answered
    * renewal was sent. The server does not end the lease before that. Reading `lost.aborted` checks the clock, so it is
-   * right even when timers are late.
+   * right even when timers are late. See also `onOverdue`.
    */
   readonly lost: AbortSignal;
   /** Stops the renewals and revokes the lease, which deletes its keys. */

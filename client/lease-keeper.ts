@@ -24,7 +24,7 @@ const CHECK_MS = 250;
 const MARGIN_MS_MIN = 50;
 const MARGIN_SHARE = 0.01;
 
-export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed'>;
+export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed' | 'onOverdue'>;
 
 /** A lease with the keeper's own data. Times are those of the keeper's clock. */
 class Lease implements KeptLease {
@@ -74,6 +74,17 @@ class Lease implements KeptLease {
   revoke(options?: CallOptions): Promise<void> {
     this.close();
     return this.#keeper.revoke(this.id, options);
+  }
+
+  /** The server may have ended the lease by now. */
+  becomeOverdue(): void {
+    if (this.hooks.onOverdue === undefined) {
+      this.lose();
+      return;
+    }
+    this.lostAt = Number.POSITIVE_INFINITY;
+    this.isInterrupted = true;
+    this.hooks.onOverdue();
   }
 
   lose(): void {
@@ -136,7 +147,7 @@ export class LeaseKeeper {
 
   /** Reports a lease as lost if its time is over, also after the client was closed, which ends the renewals. */
   check(lease: Lease): void {
-    if (!lease.isGivenUp && this.nowMs() >= lease.lostAt) lease.lose();
+    if (!lease.isGivenUp && this.nowMs() >= lease.lostAt) lease.becomeOverdue();
   }
 
   forget(lease: Lease): void {
@@ -182,10 +193,8 @@ export class LeaseKeeper {
     const now = this.nowMs();
     let next = now + CHECK_MS;
     for (const lease of this.#leases.values()) {
-      if (now >= lease.lostAt) {
-        lease.lose();
-        continue;
-      }
+      if (now >= lease.lostAt) lease.becomeOverdue();
+      if (lease.isGivenUp) continue;
       if (now >= lease.renewAt) this.#renewalDue(lease, now);
       next = Math.min(next, lease.lostAt, lease.renewAt);
     }

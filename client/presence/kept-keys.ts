@@ -65,7 +65,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     this.#policy = policy;
     this.#closeSignals = [client.closed, signal];
     const { allowWriteOnly = false } = policy;
-    this.#writer = new LeaseWriter(client, { ttlSeconds, allowWriteOnly, onLeaseLost: () => this.#wake.abort() });
+    this.#writer = new LeaseWriter(client, { ttlSeconds, allowWriteOnly, onLeaseInDoubt: () => this.#wake.abort() });
   }
 
   /** Names what is kept, for messages. */

@@ -19,7 +19,8 @@ export interface LeaseWriterOptions {
   readonly ttlSeconds: number;
   /** If the user may not read the keys, write them anyway. Changes by others then go unnoticed. */
   readonly allowWriteOnly: boolean;
-  readonly onLeaseLost: () => void;
+  /** Called when the lease is lost, or when its renewals have failed for a whole TTL. */
+  readonly onLeaseInDoubt: () => void;
 }
 
 export interface Reconciled {
@@ -122,8 +123,10 @@ export class LeaseWriter {
 
   async #ensureLease(signal: AbortSignal): Promise<KeptLease> {
     if (this.#lease !== undefined && !this.#lease.lost.aborted) return this.#lease;
-    const lease = await this.#client.keepLease(this.#options.ttlSeconds, { signal });
-    lease.lost.addEventListener('abort', this.#options.onLeaseLost, { once: true });
+    const { ttlSeconds, onLeaseInDoubt } = this.#options;
+    // A lease survives an outage of the store, and a full store would not grant another one.
+    const lease = await this.#client.keepLease(ttlSeconds, { signal, onOverdue: onLeaseInDoubt });
+    lease.lost.addEventListener('abort', onLeaseInDoubt, { once: true });
     this.#lease = lease;
     this.#ownLeases.push(lease.id);
     if (this.#ownLeases.length > OWN_LEASES_MAX) this.#ownLeases.shift();

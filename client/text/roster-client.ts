@@ -66,7 +66,12 @@ const checkList = namesCheck<ListOptions & { endpoint?: string }>({
   authors: 'call',
   ...CALL_NAMES,
 });
-const checkLease = namesCheck<KeepLeaseOptions>({ onUnreachable: 'call', onResumed: 'call', ...CALL_NAMES });
+const checkLease = namesCheck<KeepLeaseOptions>({
+  onUnreachable: 'call',
+  onResumed: 'call',
+  onOverdue: 'call',
+  ...CALL_NAMES,
+});
 
 /** Makes a client, which connects at its first call. Without endpoints, it uses 127.0.0.1:2379. */
 export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<Client> {

@@ -1,12 +1,17 @@
 /** Registers services in Roster or any other etcd v3 store. */
-import type { CallOptions, EtcdClient, KeepLeaseOptions, KeptLease } from '../../client/api.ts';
+import type { CallOptions, EtcdClient, KeepLeaseOptions, KeptLease, WatchHistory } from '../../client/api.ts';
 import type { Client } from '../../client/client.ts';
 import { del, get, hasLease, put, unchanged } from '../../client/txn.ts';
+import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
-import type { Registry, StoredKey, Write } from './registry.ts';
+import { EventType, type KeyValue, type RequestOp } from '../../core/wire/messages.ts';
+import type { Registry, StoredKey, WatchEnd, Write } from './registry.ts';
 
-export type StoreClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & Pick<Client, 'leaseTimeToLive'>;
+export type StoreClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'watch' | 'keepLease'> &
+  Pick<Client, 'leaseTimeToLive'>;
+
+/** Ends a watch at each reconnect, because reading all keys in one batch is cheaper than verifying each watch's history. */
+const ALWAYS_RESET: WatchHistory = { record() {}, findReset: async () => 0 };
 
 export class EtcdRegistry implements Registry {
   readonly #client: StoreClient;
@@ -33,6 +38,19 @@ export class EtcdRegistry implements Registry {
   async write(writes: readonly Write[], options: CallOptions): Promise<boolean> {
     const compare = writes.flatMap((write) => (write.kind === 'put' ? [hasLease(write.key, write.holder)] : []));
     return (await this.#client.txn({ compare, success: writes.map(writeOp), failure: [] }, options)).succeeded;
+  }
+
+  async watch(key: string, signal: AbortSignal, listener: (found: StoredKey | undefined) => void): Promise<WatchEnd> {
+    try {
+      for await (const item of this.#client.watch(key, { signal, history: ALWAYS_RESET })) {
+        if (item.kind !== 'events') continue;
+        for (const { type, kv } of item.events) listener(type === EventType.values.DELETE ? undefined : storedKey(kv));
+      }
+      return 'interrupted';
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      return 'rejected';
+    }
   }
 
   keepLease(ttlSeconds: number, options: KeepLeaseOptions): Promise<KeptLease> {

@@ -27,6 +27,8 @@ export class Leases {
   readonly #onUnreachable: KeepLeaseOptions['onUnreachable'];
   readonly #kept = new Map<bigint, KeptLease>();
   readonly #own = new Set<bigint>();
+  /** Kept leases that may have expired. */
+  readonly #suspect = new Set<bigint>();
   #keys = new Map<bigint, number>();
   /** Lost leases that the log has not reported yet. */
   #unreported: bigint[] = [];
@@ -65,10 +67,21 @@ export class Leases {
   /** Drops lost leases and counts the keys on the others. Grants a new lease if none is left. */
   async refresh(keys: Iterable<{ readonly lease: bigint }>, signal: AbortSignal): Promise<void> {
     for (const lease of this.live) if (lease.lost.aborted) this.drop(lease.id);
+    for (const id of this.#suspect) {
+      const options = { signal, timeoutMs: this.#options.callTimeoutMs };
+      if (this.isLive(id) && (await this.#registry.leaseRestMs(id, options)) === undefined) this.drop(id);
+      this.#suspect.delete(id);
+    }
     this.#keys = new Map();
     for (const { lease } of keys) this.#keys.set(lease, (this.#keys.get(lease) ?? 0) + 1);
     if (this.#kept.size === 0) await this.#grant(signal);
     this.#reportLost();
+  }
+
+  /** Makes the next {@link refresh} ask the store whether the leases still exist. */
+  doubt(): void {
+    for (const id of this.#kept.keys()) this.#suspect.add(id);
+    this.#onDoubt();
   }
 
   /** Returns a live lease with room for one more key. */
@@ -116,6 +129,8 @@ export class Leases {
       signal,
       timeoutMs,
       onResumed: this.#onDoubt,
+      // A lease survives an outage of the store, and a full store would not grant another one.
+      onOverdue: () => this.doubt(),
       ...(onUnreachable && { onUnreachable }),
     });
     this.#reportLost();

@@ -10,6 +10,7 @@ import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { ServiceChange } from '../service.ts';
 import { Announcer } from './announcer.ts';
 import type { Entry } from './entries.ts';
+import { KeyWatches } from './key-watches.ts';
 import type { Layout } from './layouts.ts';
 import { Leases } from './leases.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
@@ -67,6 +68,7 @@ export class Reconciler {
   readonly #stopping = new AbortController();
   readonly #leases: Leases;
   readonly #stored: StoredKeys;
+  readonly #watches: KeyWatches;
   readonly #announcer: Announcer;
   readonly #rivals: Rivals;
   readonly #transactions: Transactions;
@@ -94,6 +96,12 @@ export class Reconciler {
       this.trigger();
     };
     this.#leases = new Leases(registry, options, log, onDoubt, (error) => this.#unreachable(error));
+    // A deleted key may mean that its lease has expired.
+    this.#watches = new KeyWatches(
+      registry,
+      (lease) => this.#leases.isOwn(lease),
+      () => this.#leases.doubt(),
+    );
     this.#rivals = new Rivals(registry, options.hostname, log);
     this.#stored = new StoredKeys(registry, options.layouts, options.hostname, this.#leases, log);
     this.#announcer = new Announcer(log, onChange);
@@ -155,6 +163,7 @@ export class Reconciler {
     this.#stopping.abort();
     this.#wake?.();
     await this.#finished;
+    this.#watches.close();
     if (keep) {
       this.#leases.close();
       return;
@@ -232,6 +241,7 @@ export class Reconciler {
     const { signal } = this.#stopping;
     await this.#leases.refresh([...this.#stored.pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal);
     const desired = this.#parts.desired();
+    this.#watches.update(desired);
     await this.#read(desired);
     this.#stored.forgetForeign(desired);
     try {
@@ -257,15 +267,26 @@ export class Reconciler {
 
   async #read(desired: ReadonlyMap<string, Entry>): Promise<void> {
     const relist = this.#relistAtMs !== 0 && Date.now() >= this.#relistAtMs;
+    const verify = this.#verifyDue;
+    // A doubt that arises during the read needs another one.
+    this.#verifyDue = false;
+    try {
+      await this.#compare(desired, relist, verify);
+    } catch (error) {
+      this.#verifyDue ||= verify;
+      throw error;
+    }
+  }
+
+  async #compare(desired: ReadonlyMap<string, Entry>, relist: boolean, verify: boolean): Promise<void> {
     if (this.#listDue || relist) {
       await this.#stored.list(desired, this.#callOptions());
       this.#listDue = false;
       if (relist) this.#relistAtMs = 0;
-    } else if (this.#verifyDue) {
+    } else if (verify) {
       await this.#stored.verify(desired, this.#callOptions());
       await this.#rivals.look(this.#callOptions());
     }
-    this.#verifyDue = false;
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {

@@ -37,6 +37,8 @@ export type Write =
   /** Applied only if the key has not changed since it was read. */
   | { readonly kind: 'sweep'; readonly key: string; readonly seen: StoredKey };
 
+export type WatchEnd = 'interrupted' | 'rejected';
+
 /** All promises reject with a RosterError. */
 export interface Registry {
   /** Returns all keys that begin with `prefix`. */
@@ -48,6 +50,11 @@ export interface Registry {
    * got another holder. Rejects with `LeaseNotFound` if the lease of a put has ended.
    */
   write(writes: readonly Write[], options: CallOptions): Promise<boolean>;
+  /**
+   * Calls `listener` with each later state of a key, until `signal` fires or the watch ends: `interrupted` if changes may
+   * have been missed, `rejected` if the registry does not allow it. Never rejects. Absent if the registry has no watches.
+   */
+  watch?(key: string, signal: AbortSignal, listener: (found: StoredKey | undefined) => void): Promise<WatchEnd>;
   /** Grants a lease and renews it. When it ends, the registry removes its keys. */
   keepLease(ttlSeconds: number, options: KeepLeaseOptions): Promise<KeptLease>;
   /** Returns the milliseconds until the lease ends unless it is renewed; `undefined` if it has ended. */

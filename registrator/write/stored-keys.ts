@@ -115,7 +115,10 @@ export class StoredKeys {
     const before = this.#pairs.get(key);
     if (found === undefined) {
       if (before !== undefined && !before.yielded && this.#leases.isLive(before.lease))
-        this.#log.warn({ key }, "one of this agent's keys is missing from the store; rewriting it");
+        this.#log.warn(
+          { key },
+          "one of this agent's keys is missing from the store; rewriting it (to remove an instance, drain it)",
+        );
       this.#pairs.delete(key);
       return;
     }

@@ -1,13 +1,17 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client, GrpcStatus } from '../../client/index.ts';
+import { KeptKey } from '../../client/presence/kept-key.ts';
 import { otherError } from '../../core/errors.ts';
+import { utf8ToByteString } from '../../core/util/bytes.ts';
 import type { Service, ServiceChange } from '../../registrator/service.ts';
 import { entriesOf } from '../../registrator/write/entries.ts';
 import { EtcdRegistry, type StoreClient } from '../../registrator/write/etcd-registry.ts';
+import { REPAIR_INTERVAL_MS, WATCHED_KEYS_MAX } from '../../registrator/write/key-watches.ts';
 import { parseLayout } from '../../registrator/write/layouts.ts';
 import { KEYS_PER_LEASE_MAX } from '../../registrator/write/leases.ts';
 import { Reconciler, type ReconcilerOptions } from '../../registrator/write/reconcile.ts';
 import { BATCH_KEYS_MAX } from '../../registrator/write/registry.ts';
+import { startRoster } from '../support/roster.ts';
 import {
   contents,
   countingClient,
@@ -94,6 +98,20 @@ function ownClient(endpoint = store.endpoint): Client {
   const own = new Client({ endpoints: [endpoint] });
   cleanups.push(() => own.close());
   return own;
+}
+
+/** `active` counts the watches that the store has created and that have not ended. */
+function trackWatches(tracked: Client): { client: Client; active: () => number } {
+  const created = new Set<object>();
+  const watch = tracked.watch.bind(tracked);
+  tracked.watch = async function* (key, options = {}) {
+    try {
+      yield* watch(key, { ...options, onCreated: () => created.add(options) });
+    } finally {
+      created.delete(options);
+    }
+  };
+  return { client: tracked, active: () => created.size };
 }
 
 describe('Reconciler', () => {
@@ -206,16 +224,58 @@ describe('Reconciler', () => {
     expect(changes).toEqual(['up a 10.0.0.1:1', 'up b 10.0.0.1:2']);
   });
 
-  it('repairs keys that were deleted or overwritten', async () => {
-    const { want } = run({ verifyMs: 20 });
+  it.each([
+    ['deleted', (key: string) => client.delete(key)],
+    ['overwritten', (key: string) => client.put(key, 'nonsense')],
+    ['detached from its lease', (key: string) => client.put(key, '10.0.0.1:1')],
+    [
+      'overwritten on its lease',
+      (key: string) => client.putRequest({ key: utf8ToByteString(key), value: Buffer.from('x'), ignore_lease: true }),
+    ],
+  ])('repairs a key that was %s, without waiting for a periodic check', async (_, damage) => {
+    const relay = await startRelay(store.endpoint);
+    cleanups.push(() => relay.close());
+    const { client: own, active } = trackWatches(ownClient(relay.endpoint));
+    const { want } = run({ verifyMs: 3_600_000 }, own);
     await want(service('a', 1), service('b', 2));
-    const first = await contents(client, prefix);
-    await client.delete(`${prefix}/a/h1:a:80`);
-    await client.put(`${prefix}/b/h1:b:80`, 'nonsense');
-    await eventually('repaired', async () => {
-      const now = await contents(client, prefix);
-      return JSON.stringify(now.pairs) === JSON.stringify(first.pairs) && !now.leases.has(0n);
-    });
+    const { pairs, leases } = await contents(client, prefix);
+    const isRepaired = () => expect.poll(() => contents(client, prefix)).toMatchObject({ pairs, leases });
+    await expect.poll(active).toBe(2);
+    await damage(`${prefix}/a/h1:a:80`);
+    await isRepaired();
+    relay.cut();
+    await damage(`${prefix}/a/h1:a:80`);
+    relay.mend();
+    await isRepaired();
+    await expect.poll(active).toBe(2);
+    await damage(`${prefix}/a/h1:a:80`);
+    await isRepaired();
+  });
+
+  it('repairs the keys beyond the watch limit periodically', async () => {
+    const { client: own, active } = trackWatches(ownClient());
+    const { want } = run({ verifyMs: 200 }, own);
+    await want(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
+    await expect.poll(active).toBe(WATCHED_KEYS_MAX);
+    const last = `${prefix}/s${WATCHED_KEYS_MAX}/h1:s${WATCHED_KEYS_MAX}:80`;
+    await client.delete(last);
+    await expect.poll(() => client.get(last)).toBeDefined();
+    await want(service('s0', 1));
+    await expect.poll(active).toBe(1);
+  });
+
+  it('limits its writes while another program keeps deleting a key', async () => {
+    const { client: own, active } = trackWatches(ownClient());
+    const { want } = run({}, own);
+    await want(service('a', 1));
+    await expect.poll(active).toBe(1);
+    const key = `${prefix}/a/h1:a:80`;
+    const startedMs = performance.now();
+    for (let repairs = 0; repairs < 4; repairs++) {
+      await client.delete(key);
+      await eventually('repaired', async () => (await client.get(key)) !== undefined);
+    }
+    expect(performance.now() - startedMs).toBeGreaterThan(2 * REPAIR_INTERVAL_MS);
   });
 
   it('close() removes all keys in one revision', async () => {
@@ -385,6 +445,26 @@ describe('Reconciler', () => {
       await eventually('expired', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
       relay.mend();
       await eventually('back', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
+    });
+
+    it('writes nothing after an outage that its lease survives, and neither does a kept key', async () => {
+      const own = await startRoster();
+      cleanups.push(() => own.stop());
+      const through = ownClient(own.endpoint);
+      const { want, reconciler } = run({ ttlSeconds: 5 }, through);
+      await want(service('a', 1));
+      const kept = await new KeptKey(through, `${prefix}/kept`, 'x', { ttlSeconds: 5 }).start();
+      kept.on('problem', () => {});
+      cleanups.push(() => kept.close());
+      const before = await contents(through, prefix);
+      // A lease that is younger than the others and has the same TTL runs out last.
+      const witness = await through.keepLease(5);
+      await own.kill();
+      await eventually('a whole TTL', () => witness.lost.aborted);
+      await eventually('reported', () => reconciler.status.trouble !== '' && kept.problem !== undefined);
+      await own.start();
+      await eventually('recovered', () => reconciler.status.trouble === '' && kept.problem === undefined);
+      expect(await contents(through, prefix)).toEqual(before);
     });
 
     it('says first that the store does not answer, and later that a lease was lost', async () => {
