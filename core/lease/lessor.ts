@@ -25,7 +25,7 @@ const RESTORE_STEP = 1_000;
 
 export interface LessorOptions {
   backend: Backend;
-  /** Monotonic, and never behind the real elapsed time by more than its resolution. */
+  /** Monotonic, and never faster than real time. It may skip a pause of the process, which only delays expiry. */
   clock: { nowMs(): number };
   /** Minimum TTL; shorter ones are raised to it. The same on every replica. */
   minTtlSeconds: number;

@@ -11,6 +11,7 @@ import { openMemoryStorage } from '../../member/start/memory-storage.ts';
 import { openStorage, type StorageOptions } from '../../member/start/open-storage.ts';
 import { takeOverEtcd } from '../../member/start/take-over-etcd.ts';
 import { type MemberTls, openMemberTls } from '../../transport/tls/member-tls.ts';
+import { RunningClock } from './running-clock.ts';
 import type { RunningServer, ServeOptions } from './running-server.ts';
 import { Server } from './server.ts';
 
@@ -91,7 +92,8 @@ function storageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: 
       strictReconfigCheck: flags['strict-reconfig-check'],
       maxLearners: flags['max-learners'],
     },
-    clock: { nowMs: () => performance.now() },
+    // The watch hub reads it at every heartbeat, which is at least five times per election timeout.
+    clock: new RunningClock(flags['election-timeout'] / 2),
     log,
   };
 }
