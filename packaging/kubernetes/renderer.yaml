@@ -21,6 +21,7 @@ data:
     }
     server {
       listen 8080;
+      proxy_connect_timeout 1s;
       location / { proxy_pass http://web; }
     }
 ---
