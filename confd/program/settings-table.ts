@@ -89,7 +89,7 @@ const OPERATION = {
     initial: { minMs: 20, maxMs: 200 },
     parse: parseWait,
     takes: 'MIN[:MAX]',
-    help: 'how long to batch changes before rendering (default 20ms:200ms)',
+    help: 'minimum and maximum time to wait for more changes before rendering (default 20ms:200ms)',
   },
   version: toggle('print the version and exit'),
 };

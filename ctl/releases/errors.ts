@@ -34,12 +34,12 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
       return { message: `cannot read ${name}: its values exceed ${humanBytes(problem.max)}` };
     case 'too-large':
       return {
-        message: `${name} has ${humanBytes(problem.bytes)} of values; the release limit is ${humanBytes(problem.max)}`,
+        message: `${name} has ${humanBytes(problem.bytes)} of values; a release is limited to ${humanBytes(problem.max)}`,
         hint: 'publish its subdirectories as separate configurations',
       };
     case 'too-many-changes':
       return {
-        message: `cannot publish ${plural(problem.changes, 'change')}; releases are limited to ${problem.max}`,
+        message: `cannot publish ${plural(problem.changes, 'change')}; a release is limited to ${problem.max} changes`,
         hint: 'run rosterctl apply without -m, then publish the result: rosterctl config publish PREFIX -m MESSAGE',
       };
     case 'canary-in-progress':

@@ -3,7 +3,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readSettings } from '../../confd/program/settings.ts';
+import { usage } from '../../confd/program/settings-table.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+
+it('fits its help in 80 columns', () => {
+  expect(
+    usage()
+      .split('\n')
+      .filter((line) => line.length > 80),
+  ).toEqual([]);
+});
 
 describe("confd's command line", () => {
   let folder: string;

@@ -217,13 +217,13 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     const options = Array.from({ length: 121 }, (_, i) => `n${i}=1`);
     expect(await publish('/config/web/', ...options, '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('121 changes; releases are limited to 120'),
+      stderr: expect.stringContaining('121 changes; a release is limited to 120 changes'),
     });
     expect((await publish('/config/web/', ...options.slice(1), '-m', 'x')).code).toBe(0);
     for (const name of ['a', 'b']) await client.put(`/config/web/${name}`, 'x'.repeat(300_000));
     expect(await publish('/config/web/', '-m', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('the release limit is'),
+      stderr: expect.stringContaining('a release is limited to'),
     });
   });
 

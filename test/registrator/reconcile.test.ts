@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { WatchOptions } from '../../client/api.ts';
 import { Client, GrpcStatus } from '../../client/index.ts';
 import { KeptKey } from '../../client/presence/kept-key.ts';
 import { otherError } from '../../core/errors.ts';
@@ -104,11 +105,12 @@ function ownClient(endpoint = store.endpoint): Client {
 function trackWatches(tracked: Client): { client: Client; active: () => number } {
   const created = new Set<object>();
   const watch = tracked.watch.bind(tracked);
-  tracked.watch = async function* (key, options = {}) {
+  tracked.watch = async function* (key, options?: WatchOptions) {
+    const id = {};
     try {
-      yield* watch(key, { ...options, onCreated: () => created.add(options) });
+      yield* watch(key, { ...options, onCreated: () => created.add(id) });
     } finally {
-      created.delete(options);
+      created.delete(id);
     }
   };
   return { client: tracked, active: () => created.size };

@@ -92,7 +92,7 @@ export function damaged(path: string, why: string): RosterError {
 
 function readFile(path: string): Buffer {
   const { size } = fs.statSync(path);
-  if (size > FILE_BYTES_MAX) throw damaged(path, `the file is larger than any etcd log file (${size} bytes)`);
+  if (size > FILE_BYTES_MAX) throw damaged(path, `the file is too large to be an etcd WAL file (size: ${size} bytes)`);
   return fs.readFileSync(path);
 }
 
