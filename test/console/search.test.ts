@@ -61,10 +61,10 @@ it('answers with an error if the expression cannot be used on a text, or takes t
   const deep = `${'('.repeat(300)}a${')'.repeat(300)}*`;
   // Overflows the stack of the engine, or takes too long on a slow machine.
   expect(await search(deep, '&regex&in=values')).toEqual([
-    expect.objectContaining({ error: expect.stringContaining('make it simpler') }),
+    expect.objectContaining({ error: expect.stringContaining('try a simpler pattern') }),
   ]);
   expect(await search('^(a+)+$x', '&regex&in=values&prefix=c2xvdw==')).toEqual([
-    expect.objectContaining({ error: expect.stringContaining('takes too long') }),
+    expect.objectContaining({ error: expect.stringContaining('timed out') }),
   ]);
   expect(await search('red', '&regex')).toHaveLength(2);
 });
