@@ -4,7 +4,7 @@ import { refusingPrefix } from '../lib/formats/schema/refusal.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:
-    'run rosterctl doctor to see whether the quota or a disk is full; if it is the quota, run compaction REV, defrag and alarm disarm, or raise --quota-backend-bytes',
+    'run rosterctl doctor to check for a full disk or an exceeded quota; if the quota is exceeded, run compaction REV, defrag and alarm disarm, or raise --quota-backend-bytes',
   Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
   UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER',
   AuthFailed: 'check the username and password',
@@ -17,7 +17,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   NotLeader: 'set --endpoints to the leader; run rosterctl endpoint status --cluster to find it',
   MemberBadURLs: 'use the format http://HOST:PORT',
   MemberNotFound: 'run rosterctl member list to see the member IDs',
-  MemberNotEnoughStarted: 'start or remove the previously added members first',
+  MemberNotEnoughStarted: 'some members were added but never started; start or remove them first',
   Unhealthy: 'wait until rosterctl endpoint health --cluster succeeds, then try again',
   RootRoleNotExist: 'run rosterctl user grant-role root root',
   RootUserNotExist: 'run rosterctl user add root, then rosterctl user grant-role root root',

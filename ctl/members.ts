@@ -107,7 +107,7 @@ function separation(members: readonly Listed[], { name, urls }: Candidate): Comm
     ];
   });
   error.hint = [
-    'first move each loopback-only member to an address that other hosts can reach:',
+    'first change each loopback peer URL to an address that other hosts can reach:',
     ...steps,
     ONE_MACHINE,
   ].join('\n');

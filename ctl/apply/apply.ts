@@ -50,10 +50,13 @@ export function addApplyCommand(program: Command, context: Context): void {
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
     .option('--prune', 'delete previously applied keys that are no longer in the directory')
     .option('--force', 'overwrite or delete keys even if another client changed them')
-    .option('--canary <selector>', 'with -m, publish to a subset of instances: 2, 10%, zone=a or instance=web-2');
+    .option(
+      '--canary <selector>',
+      'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2); requires -m',
+    );
   addAutoPromoteFlags(command).option(
     '--name <name>',
-    'name that distinguishes directories applied to the same prefix',
+    'name to track this directory under, when several directories share a prefix',
     'default',
   );
   folderFlags(command)
@@ -203,7 +206,7 @@ function notesOf({ changes, left, foreign }: Decision, whole: boolean): string[]
   const notes: string[] = [];
   if (left > 0)
     notes.push(`No longer in the directory: ${plural(left, 'key')}. Use --prune to delete previously applied keys.`);
-  if (foreign > 0) notes.push(`Keeping ${plural(foreign, 'key')} that apply did not write.`);
+  if (foreign > 0) notes.push(`Keeping ${plural(foreign, 'key')} not managed by rosterctl apply.`);
   if (!whole && changes.length > 0) {
     notes.push('The changes do not fit in one transaction, so clients may briefly see a partial update.');
   }

@@ -68,7 +68,7 @@ export function decide({ wanted, present, owned, ownership, prune, force }: Situ
 /** Why a key must not be changed without being asked; undefined if it is as `apply` left it. */
 function conflictOf(now: KeyValue | undefined, record: Owned | undefined): string | undefined {
   if (record === undefined)
-    return now === undefined ? undefined : 'already exists with a value that apply did not write';
+    return now === undefined ? undefined : 'already exists and is not managed by rosterctl apply';
   if (now === undefined) return 'deleted since the last apply';
   return hashOf(now.value) === record.hash ? undefined : 'modified since the last apply';
 }

@@ -47,7 +47,7 @@ export function addDiffCommand(program: Command, context: Context): void {
     .option('--keys-only', 'hide values, which may contain secrets')
     .option(
       '--from <rev>',
-      'legacy form: compare this revision with --to; exits with code 0 even if they differ',
+      'start revision to compare with --to (legacy; differences do not affect the exit code)',
       integer('from'),
     )
     .option('--to <rev>', 'end revision for --from; 0 for the latest', integer('to'), 0)

@@ -56,7 +56,11 @@ function majority(all: readonly Voter[]): Note[] {
   if (all.length === 0 || all.length > 2) return [];
   const text = `a ${all.length}-member cluster cannot accept writes while a member restarts`;
   return [
-    { severity: 'warning', text, remedy: 'Clients must wait during the restart. Use three members to avoid downtime.' },
+    {
+      severity: 'warning',
+      text,
+      remedy: 'Writes are unavailable during each restart. Use three members to avoid downtime.',
+    },
   ];
 }
 
@@ -77,7 +81,7 @@ function disks(examined: readonly Examined[]): Note[] {
   return examined.flatMap(({ endpoint, reserves }) => {
     const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
     if (diskFreeBytes === undefined || diskFreeBytes > databaseBytes) return [];
-    const text = `${endpoint} has ${humanBytes(diskFreeBytes)} of free disk space, less than its ${humanBytes(databaseBytes)} database`;
+    const text = `${endpoint} has ${humanBytes(diskFreeBytes)} of free disk space, less than its database size (${humanBytes(databaseBytes)})`;
     const remedy = 'Free up disk space. A member that falls far behind needs room for a second copy of the database.';
     return [{ severity: 'wrong', text, remedy }];
   });
@@ -104,7 +108,7 @@ function releases(examined: readonly Examined[]): Note[] {
   const running = [...new Set(known)].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
   if (running.length === 0) {
     const remedy =
-      'On etcd 3.6 or later, rosterctl downgrade reverts one minor version. Otherwise, restore a snapshot.';
+      'On etcd 3.6 or later, use rosterctl downgrade to return to the previous minor version. Otherwise, restore a snapshot.';
     return [{ severity: 'note', text: 'the cluster is running etcd, which has its own downgrade procedure', remedy }];
   }
   const agreed = examined.map(({ status }) => status?.roster?.clusterRelease).find((release) => release !== undefined);

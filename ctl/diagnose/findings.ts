@@ -153,7 +153,7 @@ function leadership(examination: Examination): Finding[] {
     found.push(
       wrong(
         text,
-        'Use endpoints from a single cluster. If you expected one cluster, it was bootstrapped more than once.',
+        'Use endpoints from a single cluster. If these members should form one cluster, they were bootstrapped separately.',
       ),
     );
   }
@@ -238,7 +238,7 @@ function quotas(examination: Examination): Finding[] {
       );
     }
     if (dbSize - dbSizeInUse > Math.max(FREE_BYTES_MIN, dbSize * FREE_SHARE_MAX)) {
-      const text = `the database at ${endpoint} is using only ${humanBytes(dbSizeInUse)} of ${humanBytes(dbSize)} allocated`;
+      const text = `the database at ${endpoint} is using only ${humanBytes(dbSizeInUse)} of its allocated ${humanBytes(dbSize)}`;
       found.push(warning(text, 'On etcd, run rosterctl defrag to reclaim the space. Roster reuses it automatically.'));
     }
     return found;

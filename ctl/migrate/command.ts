@@ -58,9 +58,9 @@ export function addMigrateCommand(program: Command, context: Context): void {
 }
 
 const HELP = `
-Leases and user passwords are preserved. The target's history shows you as the
-author of every key, with the time of the copy. To resume after an interruption
-or copy newer changes, run the same command again.
+Leases and user passwords are preserved. Authors and timestamps are not: the
+target records each key as written by you during the migration. To resume after
+an interruption or copy newer changes, run the same command again.
 Exits with code 0 if the stores match, and 1 if they differ or an error occurs.
 
 Examples:

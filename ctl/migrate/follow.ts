@@ -118,7 +118,9 @@ async function reportStall({ tracker, to }: Migration, writing: Promise<void>): 
 /** Copying an empty, rebuilt source would delete the only copy of the keys. */
 function confirmReset({ context, from, to, overwrite }: Migration): void {
   if (!overwrite) {
-    const failure = new CommandError(`${from.name} was restored or rebuilt; ${to.name} still has the earlier keys`);
+    const failure = new CommandError(
+      `${from.name} was restored or rebuilt; ${to.name} still has the keys copied before that`,
+    );
     failure.hint = 'run the command again with --overwrite to make the target match the source';
     throw failure;
   }

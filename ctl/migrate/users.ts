@@ -58,7 +58,7 @@ export async function copyUsers(migration: Migration, auth: SnapshotAuth): Promi
   }
   context.print(`Copied ${count(auth.users.length, 'user')} and ${count(auth.roles.length, 'role')}.`);
   if (without.length > 0) {
-    context.warn(`${to.name} cannot import password hashes. Importing them requires etcd 3.5 or later.`);
+    context.warn(`${to.name} cannot import password hashes (requires etcd 3.5 or later).`);
     context.warn(`hint: set new passwords on the target (rosterctl user passwd NAME) for ${without.join(', ')}`);
   }
   const others = present.users.filter((name) => !auth.users.some((user) => user.name === name));

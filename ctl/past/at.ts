@@ -5,8 +5,8 @@ import { goQuote } from '../go-text.ts';
 import { longTime, type Moment, parseTime, shortTime, TIME_FORMS } from './time.ts';
 
 export const AT_HELP = `
-Times use the local time zone: "18:00" (most recent), "yesterday 18:00",
-"monday 6pm", "2h ago" or "2026-12-24 18:00". In scripts, use
+Times use the local time zone: "18:00" (its most recent occurrence),
+"yesterday 18:00", "monday 6pm", "2h ago" or "2026-12-24 18:00". In scripts, use
 2026-12-24T18:00:00Z or @SECONDS (Unix time).`;
 
 export const AT_TEXT = 'read as of this time, such as "yesterday 18:00" or "2h ago"';

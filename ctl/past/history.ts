@@ -44,7 +44,7 @@ export function addHistoryCommand(program: Command, context: Context): void {
     .option('--since <time>', 'show changes since this time, such as "18:00" or "2h ago"')
     .option(
       '--limit <n>',
-      'maximum number of changes; 0 for all (default: 20 in a table without --since)',
+      'maximum number of changes; 0 for no limit (table output defaults to 20 unless --since is set)',
       integer('limit'),
     )
     .option('--cursor <cursor>', 'continue from the cursor printed by a previous command')

@@ -35,7 +35,7 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
     case 'too-large':
       return {
         message: `${name} has ${humanBytes(problem.bytes)} of values; a release is limited to ${humanBytes(problem.max)}`,
-        hint: 'publish its subdirectories as separate configurations',
+        hint: 'split the configuration into smaller prefixes and publish each separately',
       };
     case 'too-many-changes':
       return {

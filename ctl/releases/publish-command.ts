@@ -21,10 +21,10 @@ export function addPublishCommand(config: Command, context: Context): void {
     .description('Publishes the keys under a prefix as a numbered release')
     .option('--delete <name>', 'delete an option (repeatable)', (name, names: string[]) => [...names, name], [])
     .option('--from <prefix>', 'copy the named options from this prefix; db/* matches everything under db/')
-    .option('--canary <selector>', 'publish to a subset of instances: 2, 10%, zone=a or instance=web-2');
+    .option('--canary <selector>', 'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2)');
   addAutoPromoteFlags(command)
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
-    .option('--force', 'with @N, also overwrite drift (changes made outside a release)')
+    .option('--force', 'overwrite drift (changes made outside a release) when publishing <prefix>@N')
     .option('--keys-only', 'hide values, which may contain secrets')
     .addHelpText(
       'after',

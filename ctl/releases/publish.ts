@@ -162,7 +162,10 @@ async function resolveSelector(
 ): Promise<CanarySelection> {
   const selector = parseSelector(text);
   if (selector === undefined) {
-    throw new CommandError(`--canary ${text}: expected 2, 10%, zone=a or instance=NAME`, Exit.BAD_ARGUMENTS);
+    throw new CommandError(
+      `--canary ${text}: expected a count (2), percentage (10%) or label (zone=a, instance=NAME)`,
+      Exit.BAD_ARGUMENTS,
+    );
   }
   return selectCanaries(selector, state.prefix, release, await openReader(context).readSubscribers(state));
 }

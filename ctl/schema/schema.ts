@@ -29,9 +29,9 @@ export function addSchemaCommand(config: Command, context: Context): void {
   takesBytes(config.command('schema [args...]'), { args: [0, 1] })
     .usage('[<prefix> [<file>]] [options]')
     .description('Sets or shows the JSON Schema that validates values under a prefix')
-    .option('--plan', 'validate existing values without making changes; exits with 2 if the schema would change')
+    .option('--plan', 'validate existing values without making changes; exit with code 2 if the schema would change')
     .option('--delete', 'remove the schema')
-    .option('--force', 'set the schema even on a prefix where services register')
+    .option('--force', 'set the schema even if the prefix is used for service registration')
     .addHelpText(
       'after',
       `
@@ -155,7 +155,7 @@ function refuseAtServices(prefix: ByteString, leased: ByteString | undefined): v
       : `services register under ${known}`;
   const failure = new CommandError(`cannot set the schema: ${sign}`);
   failure.hint =
-    'one service that fails validation blocks all registrations from its node; pass --force to set the schema anyway';
+    'a single invalid service registration blocks all registrations from its node; pass --force to set the schema anyway';
   throw failure;
 }
 

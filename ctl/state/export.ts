@@ -78,7 +78,7 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   if (ended > 0) context.warn(`skipped ${plural(ended, 'key')} with an expired lease`);
   if (leased > 0 && flags.leases !== true) {
     context.warn(
-      `exported ${plural(leased, 'leased key')} without leases; imported keys will never expire unless you export with --leases`,
+      `exported ${plural(leased, 'leased key')} without leases; imported keys will never expire (use --leases to keep their TTLs)`,
     );
   }
 }

@@ -91,7 +91,7 @@ async function importFrom(context: Context, file: CheckedFile, flags: ImportFlag
       notes: () =>
         toGrant.size === 0
           ? []
-          : [`Leases to grant: ${toGrant.size}. Their keys expire unless the leases are renewed.`],
+          : [`Leases to grant: ${toGrant.size}. Attached keys expire unless the leases are renewed.`],
       prepare: async () => {
         for (const [id, ttl] of toGrant) await client.leaseGrant(ttl, { id, ...call });
       },

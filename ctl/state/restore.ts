@@ -35,7 +35,7 @@ export function addRestoreCommand(program: Command, context: Context): void {
     .option('--dry-run', 'like --plan, but exit with code 0')
     .option('--yes', 'skip the confirmation prompt')
     .option('--all', 'show all changes instead of the first 50')
-    .option('--without-lease', 'restore keys whose leases have expired as permanent keys')
+    .option('--without-lease', 'also restore keys whose leases have expired; these keys become permanent')
     .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .addHelpText(
       'after',

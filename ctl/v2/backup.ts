@@ -24,7 +24,7 @@ export function addBackupCommands(program: Command, context: Context): void {
     .description('Backs up the data directory of a stopped member')
     .option('--data-dir <dir>', 'data directory to back up', '')
     .option('--backup-dir <dir>', 'destination directory; must be empty or not exist', '')
-    .option('--with-v3', 'accepted for compatibility: all keys are always included')
+    .option('--with-v3', 'accepted for compatibility; backups always include v3 keys')
     .addHelpText(
       'after',
       '\nTo start a new single-member cluster from the backup:\n  $ roster serve --data-dir DIR --force-new-cluster',

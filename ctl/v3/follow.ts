@@ -113,7 +113,7 @@ async function catchUp(context: Context, what: Followed, from: number, compacted
   const changed = answer.kvs.length;
   context.warn(
     `missed revisions ${from} to ${compacted}, which were compacted before they could be read. ` +
-      `Showing the watched keys that changed in that range and still exist (${changed}). Deletions cannot be shown.`,
+      `Showing the keys that changed in that range (${changed} found). Deleted keys cannot be shown.`,
   );
   const events = answer.kvs
     .toSorted((a, b) => a.mod_revision - b.mod_revision)

@@ -47,7 +47,7 @@ export function addKvCommands(program: Command, context: Context): void {
   getFlags(program.command('get [args...]').description('Reads a key or a range of keys'))
     .option('--at <time>', AT_TEXT)
     .option('--stream', 'stream the result in chunks (requires Roster or etcd 3.7)')
-    .option('--children', 'list only the direct children of <key> (one read per child)')
+    .option('--children', 'list only the direct children of <key> (sends one request per child)')
     .option('--separator <text>', 'separator between key segments', '/')
     .addHelpText(
       'after',

@@ -116,7 +116,7 @@ export function delFlags(command: Command): Command {
     .option('--prefix', 'delete keys with matching prefix')
     .option('--prev-kv', 'return deleted key-value pairs')
     .option('--from-key', 'delete keys that are greater than or equal to the given key using byte compare')
-    .option('--range', 'delete the range without the warning and the two-second delay');
+    .option('--range', 'delete a key range immediately, skipping the warning and two-second delay');
 }
 
 export function delRequest(args: readonly string[], flags: DelFlags): Decoded<typeof DeleteRangeRequest> {

@@ -27,7 +27,7 @@ export function addSnapshotCommands(program: Command, context: Context): void {
     .command('status [args...]')
     .usage('<filename>')
     .description('Verifies a Roster or etcd snapshot file and summarizes its contents')
-    .addHelpText('after', '\nGiven a rosterctl backup directory, verifies the newest valid snapshot.')
+    .addHelpText('after', '\nIf <filename> is a rosterctl backup directory, uses its newest valid snapshot.')
     .action((args: string[]) => status(context, args));
   snapshot
     .command('restore [args...]')

@@ -106,7 +106,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(Object.keys(await state())).toHaveLength(6);
 
     const pruned = await apply(path, '--prune', '--force');
-    expect(pruned.stdout).toContain('Keeping 1 key that apply did not write.\n');
+    expect(pruned.stdout).toContain('Keeping 1 key not managed by rosterctl apply.\n');
     expect(await state()).toEqual({
       '/config/web/inner/key': '1',
       '/config/web/same': 'was there before',
@@ -118,7 +118,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
   it("does not overwrite a colleague's changes, and accepts them once they are in the folder", async () => {
     await client.put('/config/web/theirs', 'a');
     const path = await folder({ port: '1', gone: '1', theirs: 'b' });
-    expect((await apply(path)).stdout).toContain('already exists with a value that apply did not write');
+    expect((await apply(path)).stdout).toContain('already exists and is not managed by rosterctl apply');
     await writeFile(join(path, 'theirs'), 'a');
     expect((await apply(path)).code).toBe(0);
 

@@ -79,7 +79,7 @@ describe('doctor --before-upgrade', () => {
       'a disk without room for a second database',
       3,
       { reserves: { ...reserves, diskFreeBytes: 500_000 } },
-      ['wrong: m3:1 has 500 kB of free disk space, less than its 1.0 MB database'],
+      ['wrong: m3:1 has 500 kB of free disk space, less than its database size (1.0 MB)'],
     ],
   ])('judges %s', (_, size, changed, expected) => {
     expect(serious(judged(size, changed))).toEqual(expected);

@@ -168,7 +168,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     });
     expect(resumed.stdout).toBe('PUT\n/w/a\n2\nPUT\n/w/c\n1\n');
     expect(resumed.stderr).toMatch(
-      new RegExp(`^missed revisions ${from + 1} to ${from + 4}, which were compacted .* still exist \\(1\\)`),
+      new RegExp(`^missed revisions ${from + 1} to ${from + 4}, which were compacted .* in that range \\(1 found\\)`),
     );
     const before = await ctl('history /w/a');
     expect(before.stderr).toContain(`revisions before ${from + 4} have been compacted`);

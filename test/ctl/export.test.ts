@@ -208,7 +208,7 @@ describe.each(stores)('export and import on %s', (_name, start) => {
     expect(JSON.parse(stdout).keys).toEqual({ '/l/1': { value: 'up', lease: id, ttl: 600 } });
     await client.leaseRevoke(lease);
     await writeFile(path, stdout);
-    expect((await ctl(`import ${path} --yes`)).stdout).toContain('\nLeases to grant: 1. Their keys expire unless');
+    expect((await ctl(`import ${path} --yes`)).stdout).toContain('\nLeases to grant: 1. Attached keys expire unless');
     expect((await client.get('/l/1'))?.lease).toBe(lease);
     expect((await client.leaseTimeToLive(lease)).grantedTTL).toBe(600);
     await client.leaseRevoke(lease);

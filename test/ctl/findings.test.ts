@@ -112,7 +112,7 @@ describe('doctor', () => {
       'much unused space in the database',
       [examined({ status: status({ dbSize: 400_000_000, dbSizeQuota: 0 }) })],
       'warning',
-      /^the database at a:1 is using only 900 B of 400 MB allocated.*defrag/,
+      /^the database at a:1 is using only 900 B of its allocated 400 MB.*defrag/,
     ],
     [
       'members of different versions',

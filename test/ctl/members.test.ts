@@ -45,7 +45,7 @@ describe('a new member', () => {
     expect(await check(alone, 'b', 'http://10.0.0.2:2380')).toEqual({
       refused: true,
       text: `b cannot reach member a at http://localhost:2380
-first move each loopback-only member to an address that other hosts can reach:
+first change each loopback peer URL to an address that other hosts can reach:
   rosterctl member update id-of-a --peer-urls=http://10.0.0.1:2380
   then restart a with --listen-peer-urls=http://10.0.0.1:2380
 If all members run on the same host, pass --force.`,
