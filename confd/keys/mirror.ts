@@ -36,7 +36,7 @@ export const FENCES_MAX = 8;
 /** Time for a range that is behind to receive its events, before it is checked again. */
 export const FENCE_PAUSE_MS = 50;
 
-const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; narrow `keys` if the templates do not need them all';
+const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; list more specific prefixes in `keys` to load fewer';
 
 interface MirrorRange extends ScopeRange {
   /** The tree includes all changes of the range up to this revision. */
@@ -112,7 +112,8 @@ export class Mirror implements KeySource {
 
   get trouble(): string | undefined {
     const { size } = this.#retained;
-    const retained = `the rendered files still use ${size} ${size === 1 ? 'key' : 'keys'} lost in a restore or rebuild`;
+    const count = `${size} ${size === 1 ? 'key' : 'keys'}`;
+    const retained = `the rendered files still use ${count} lost when the cluster was restored or rebuilt`;
     return describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
   }
 
@@ -223,7 +224,11 @@ export class Mirror implements KeySource {
   }
 
   #release(keys: readonly string[]): void {
-    if (keys.length > 0) this.#log.info({ keys: keys.length }, 'dropping keys lost in a restore or rebuild');
+    if (keys.length > 0)
+      this.#log.info(
+        { keys: keys.length },
+        'dropping cached keys that were lost when the cluster was restored or rebuilt',
+      );
     this.#publish(
       keys.flatMap((key) => this.#stored.delete(key) ?? []),
       this.#newestRevision(),
@@ -264,7 +269,7 @@ export class Mirror implements KeySource {
       else if (update.kind === 'progress') this.#advance(range, update.revision);
       else {
         if (update.cause === 'gap')
-          this.#log.info({}, 'the watch missed changes that have been compacted; reloaded the keys');
+          this.#log.info({}, 'the watch revision has been compacted; reloaded all watched keys');
         range.checkpoint = update.checkpoint;
         // A list made in the meantime may be newer.
         if (update.cause !== 'reset' && range.frontier > update.revision) continue;
@@ -305,7 +310,7 @@ export class Mirror implements KeySource {
     // A template that reads every key would otherwise change the state that is published about it, without end.
     if (key !== undefined && isReport(key)) return undefined;
     if (key === undefined || !isCleanKey(key)) {
-      this.#log.debug({ key: key ?? raw }, 'ignoring a key that is not UTF-8 or not a clean path');
+      this.#log.debug({ key: key ?? raw }, 'ignoring a key that is not valid UTF-8 or not a normalized path');
       return undefined;
     }
     return range.scopes.some((scope) => inScope(scope, key)) ? key : undefined;

@@ -106,7 +106,7 @@ export class Monitor {
     new Gauge({
       ...named(
         'retained_keys',
-        'Number of keys that are still rendered although the store lost them in a restore or rebuild.',
+        'Number of cached keys still in use that were lost when the cluster was restored or rebuilt.',
       ),
       collect() {
         this.set(retainedKeys());

@@ -70,7 +70,8 @@ const OPERATION = {
     ...oneOf(
       'none',
       ['none', 'state', 'output'],
-      'report to the store: the state of each file, or also its output (default none; state if no value is given)',
+      'publish file status (state) or status and contents (output) to the store; --publish alone means state ' +
+        '(default none)',
     ),
     bareValue: 'state',
   },
@@ -83,7 +84,7 @@ const OPERATION = {
     initial: 600_000,
     parse: parseInterval,
     takes: 'SECONDS',
-    help: 'interval between polls and full file comparisons (default 600, or 60 with --watch)',
+    help: 'how often to poll the backend and check files for drift (default 600, or 60 with --watch)',
   },
   wait: {
     initial: { minMs: 20, maxMs: 200 },
@@ -102,7 +103,7 @@ const FILES_AND_KEYS = {
     ...oneOf(
       'replace',
       ['replace', 'join'],
-      "whether --prefix replaces each resource's prefix (default) or is prepended to it",
+      "whether --prefix replaces each resource's prefix or is prepended to it (default replace)",
     ),
     key: 'prefix_mode',
   },

@@ -238,7 +238,7 @@ export class ReloadGroup {
       // DNS results can lead to more names. All members are rendered again, so that they show one revision.
       for (let round = 0; rendered.some((member) => member.lacksNames); round++) {
         if (round === LOOKUP_ROUNDS_MAX)
-          throw new Error(`the template is still looking up new DNS names after ${LOOKUP_ROUNDS_MAX} renders`);
+          throw new Error(`too many chained DNS lookups in the template; the limit is ${LOOKUP_ROUNDS_MAX}`);
         await Promise.all(rendered.map((member) => member.resolveNames()));
         await renderAll();
       }

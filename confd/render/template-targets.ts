@@ -249,7 +249,8 @@ export class TemplateTargets implements KeyReader {
     const leaving = present.filter((name) => !names.has(name));
     try {
       guardKeys(this.resource, tree);
-      if (names.size > FILES_MAX) throw new GuardError(`for_each: too many names; the limit is ${FILES_MAX}`);
+      if (names.size > FILES_MAX)
+        throw new GuardError(`for_each would generate ${names.size} files; the limit is ${FILES_MAX}`);
       guardCount(this.resource, present.length, leaving.length);
     } catch (error) {
       this.#fail('guard', error);

@@ -273,7 +273,7 @@ class ResourceFile {
     }
     for (const name of ['reload_cmd', 'exec_cmd', 'probe_cmd'] as const) {
       if (!hasPlaceholder(own[name], 'dest')) continue;
-      throw new Error(`${name}: {{dest}} cannot be used here because several files share one reload`);
+      throw new Error(`${name}: {{dest}} cannot be used in a command that runs once for multiple files`);
     }
     return steps;
   }

@@ -214,8 +214,8 @@ export class TargetFile {
     if (mode === undefined) return OWNER_ONLY;
     if ((mode & OTHERS) !== 0) {
       const text =
-        'removing access for other users because the file contains a secret; set owner, group or mode in ' +
-        'the resource';
+        'removing access for other users because the file contains a secret; to grant access, set owner, group ' +
+        'or mode in the template resource';
       this.#settings.log.warn({ dest: this.#dest }, text);
     }
     return mode & ~OTHERS;

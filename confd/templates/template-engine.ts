@@ -47,7 +47,8 @@ function withHint<T>(engine: Engine, run: () => T): T {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
     const other = engine === 'go' ? 'handlebars' : 'go';
     const hint =
-      `(parsed as ${LANGUAGE[engine]}; ` + `if it is ${LANGUAGE[other]}, set engine = "${other}" in the resource)`;
+      `(parsed as ${LANGUAGE[engine]}; ` +
+      `if the file is ${LANGUAGE[other]}, set engine = "${other}" in the resource)`;
     throw new TemplateError(`${error.message} ${hint}`, { cause: error, place: error.place });
   }
 }

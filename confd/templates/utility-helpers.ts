@@ -45,7 +45,7 @@ function index(value: unknown, ...keys: unknown[]): unknown {
     const known = Array.isArray(of)
       ? Number.isInteger(key) && Object.hasOwn(of, key as number)
       : typeof of === 'object' && of !== null && Object.hasOwn(of, String(key));
-    if (!known) throw new HelperError('index: the item does not exist');
+    if (!known) throw new HelperError('index: key not found or index out of range');
     return (of as Record<string, unknown>)[String(key)];
   }, value);
 }

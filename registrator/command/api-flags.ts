@@ -34,8 +34,7 @@ export function addApiFlags(command: Command): Command {
     .option('--api-commands', 'allow API clients to define health checks that run commands on this host')
     .option(
       '--api-require-token',
-      "deny requests to --api and --listen that lack a valid token, like Consul's default deny policy; requires " +
-        'authentication to be enabled on the cluster',
+      'require a valid token for requests to --api and --listen; authentication must be enabled on the cluster',
     )
     .option(
       '--consul-kv <prefix>',

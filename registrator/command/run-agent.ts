@@ -90,7 +90,7 @@ export function addAgentFlags(command: Command): Command {
       new Option(
         '--deregister <when>',
         'when to deregister a container that exits: always (immediately) or on-success (a crashed container stays ' +
-          'registered for one TTL)',
+          'registered until the TTL expires)',
       )
         .choices(['always', 'on-success'])
         .default('always'),
@@ -104,8 +104,8 @@ export function addAgentFlags(command: Command): Command {
     .addOption(
       new Option(
         '--on-stop <policy>',
-        'what to do with services when the agent stops: release deregisters them, keep leaves them registered for ' +
-          'one TTL, and drain:5s drains them for 5 s before deregistering them',
+        'shutdown behavior: release (deregister services immediately), keep (leave them registered until the TTL ' +
+          'expires) or drain:DURATION (drain them, then deregister)',
       )
         .argParser(stopPolicy)
         .default({ kind: 'release' }, 'release'),
@@ -124,7 +124,7 @@ export function addAgentFlags(command: Command): Command {
     .option('--no-overrides', 'ignore operator overrides in the store')
     .option(
       '--once',
-      'register the current services for one TTL and exit; the exit code is 1 if any service cannot be registered',
+      'register services once and exit (with code 1 if any registration fails); registrations expire after --ttl',
     )
     .option('--dry-run', 'print pending changes without applying them, then exit')
     .option('--resync <seconds>', 'interval between full resyncs with Docker', wholeNumber(1, 86_400), 45);

@@ -50,10 +50,10 @@ export function addExecFlags(command: Command): Command {
     .optionsGroup('Health checks:')
     .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
     .option('--check-grpc', 'check the gRPC health service')
-    .option('--check-interval <time>', `time between checks (default: ${CHECK_DEFAULTS.intervalMs}ms)`, checkTime)
+    .option('--check-interval <time>', `health check interval (default: ${CHECK_DEFAULTS.intervalMs}ms)`, checkTime)
     .option(
       '--check-timeout <time>',
-      `time limit for each check (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
+      `health check timeout (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
       checkTime,
     );
 }

@@ -55,7 +55,12 @@ export function addServiceFlags(command: Command): Command {
       `key and value format: ${LAYOUT_NAMES.join(', ')}; repeatable`,
       each(checkedLayout),
     )
-    .option('--ttl <seconds>', 'how long registrations remain after the agent dies', wholeNumber(1, 86_400), 15)
+    .option(
+      '--ttl <seconds>',
+      'how long registrations remain if the agent stops renewing them',
+      wholeNumber(1, 86_400),
+      15,
+    )
     .optionsGroup('Operation:')
     .addOption(
       new Option('--log-level <level>', 'minimum log level').choices([...LOG_LEVELS, 'silent']).default('info'),
@@ -96,6 +101,6 @@ function layoutsOf({ layout = ['address'], prefix }: ServiceFlags): Layout[] {
   const twice = roots.find((root, at) => roots.indexOf(root) !== at);
   if (twice === undefined) return layouts;
   throw new UsageError(
-    `two layouts write under ${twice}; give one of them a different prefix, such as --layout json:/catalog`,
+    `two layouts use the same prefix ${twice}; give one of them a different prefix, such as --layout json:/catalog`,
   );
 }

@@ -55,15 +55,15 @@ const check = z.strictObject({
   partition: ignored,
   body: unsupported('HTTP checks cannot send a request body'),
   tlsservername: text,
-  shell: unsupported('checks cannot run commands in containers'),
-  dockercontainerid: unsupported('checks cannot run commands in containers'),
+  shell: unsupported('use an HTTP, TCP or script check instead of a Docker check'),
+  dockercontainerid: unsupported('use an HTTP, TCP or script check instead of a Docker check'),
   disableredirects: flag,
   udp: unsupported('use a TCP, HTTP, gRPC or TTL check'),
   h2ping: unsupported('use a TCP, HTTP, gRPC or TTL check'),
   h2pingusetls: ignored,
   osservice: unsupported('use a TCP, HTTP, gRPC or TTL check'),
-  aliasnode: unsupported('a check cannot be an alias of another service'),
-  aliasservice: unsupported('a check cannot be an alias of another service'),
+  aliasnode: unsupported('use a TCP, HTTP, gRPC or TTL check instead of an alias check'),
+  aliasservice: unsupported('use a TCP, HTTP, gRPC or TTL check instead of an alias check'),
 });
 export type ConsulCheck = z.infer<typeof check>;
 

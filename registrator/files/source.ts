@@ -153,7 +153,7 @@ export class FileSource implements Source {
       const names = visible.filter((name) => formatOf(name) !== undefined).sort();
       this.#sayLeftAlone(visible.filter((name) => formatOf(name) === undefined));
       const excess = names.length > FILES_MAX ? `more than ${FILES_MAX} files` : '';
-      this.#say(excess, 'too many service files; ignoring the files that sort last by name; merge some of the files');
+      this.#say(excess, `too many service files; loading only the first ${FILES_MAX} in name order; merge some files`);
       return names.slice(0, FILES_MAX);
     } catch (error) {
       this.#say(messageOf(error), 'cannot read the service file directory; keeping the known services');

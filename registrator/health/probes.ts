@@ -131,10 +131,10 @@ interface HttpStep {
 /** Returns the request that a redirect asks for, or undefined if the response is none. */
 function redirected(step: HttpStep, status: number, location: string | undefined): HttpStep | undefined {
   if (![301, 302, 303, 307, 308].includes(status) || location === undefined) return undefined;
-  if (!URL.canParse(location, step.url)) throw new Error(`status ${status} redirects to an invalid URL`);
+  if (!URL.canParse(location, step.url)) throw new Error(`HTTP ${status} redirect to an invalid URL`);
   const url = new URL(location, step.url);
   if (url.protocol !== 'http:' && url.protocol !== 'https:')
-    throw new Error(`status ${status} redirects to the unsupported scheme ${url.protocol}`);
+    throw new Error(`HTTP ${status} redirect to the unsupported scheme ${url.protocol}`);
   const method = status >= 307 || step.method === 'HEAD' ? step.method : 'GET';
   // Headers may be secrets of the first server.
   const headers = url.host === new URL(step.url).host ? step.headers : {};
@@ -194,7 +194,7 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
         try {
           if (await channel.connect(Date.now() + shareMs)) {
             const answer = await channel.unary({ path: GRPC_HEALTH, metadata: {}, deadline }, request);
-            if (!answer.equals(SERVING)) throw new Error('the server reports that it is not serving');
+            if (!answer.equals(SERVING)) throw new Error('the gRPC health status is not SERVING');
             return;
           }
           reasons.push(channel.reason || `connection timed out after ${timeoutMs} ms`);

@@ -69,7 +69,7 @@ export class WithdrawalGuard {
       this.#held.delete(key);
       this.#log.info(
         { ...fields, state: service.state },
-        'instance is no longer held by --max-withdrawn; its health checks determine its state again',
+        '--max-withdrawn no longer applies to this instance; using its health check status again',
       );
     }
   }

@@ -21,7 +21,7 @@ export function faultReporter(log: Logger): OnFault {
     if (reported.has(service)) return;
     reported.add(service);
     const { name, id, origin } = service;
-    log.error({ name, id, origin, reason }, 'service omitted from a layout');
+    log.error({ name, id, origin, reason }, 'cannot write the service in one of the configured layouts');
   };
 }
 

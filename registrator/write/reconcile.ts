@@ -247,7 +247,7 @@ export class Reconciler {
     try {
       for (let attempts = 1; !(await this.#transactions.write(this.#plan(desired))); attempts++) {
         if (attempts === ATTEMPTS_MAX)
-          throw otherError(GrpcStatus.ABORTED, "other agents keep modifying this agent's keys");
+          throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
         await this.#stored.verify(desired, this.#callOptions());
       }
       if (!this.#swept && this.#parts.complete()) await this.#sweep(desired);

@@ -117,7 +117,7 @@ export class StoredKeys {
       if (before !== undefined && !before.yielded && this.#leases.isLive(before.lease))
         this.#log.warn(
           { key },
-          "one of this agent's keys is missing from the store; rewriting it (to remove an instance, drain it)",
+          'restoring a service key that was deleted from the store; to take an instance out of service, drain it',
         );
       this.#pairs.delete(key);
       return;

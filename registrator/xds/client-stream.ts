@@ -160,7 +160,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     // The client only says that it has nothing to connect to.
     if (assignments.isEmpty(name)) {
       const fields = { service: name, prefix: assignments.prefix, client: this.#node, remote };
-      log.info(fields, 'a gRPC client requested a service that has no available instances under this prefix');
+      log.info(fields, 'a gRPC client requested a service that has no available instances');
     }
   }
 

@@ -178,15 +178,15 @@ describe('template resources', () => {
     [`rollback = true\n[template]\n${minimal}`, '/x/a.toml: rollback: requires a reload method'],
     [
       `reload_cmd = "x {{dest}}"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/b"`,
-      'reload_cmd: {{dest}} cannot be used here because several files',
+      'reload_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
     [
       `reload_cmd = "x"\nprobe_cmd = "y {{.dest}}"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/b"`,
-      '/x/a.toml: probe_cmd: {{dest}} cannot be used here because several files',
+      '/x/a.toml: probe_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
     [
       `[template]\nsrc = "a"\ndest = "/tmp/{{name}}"\nfor_each = "/a"\nexec_cmd = "x {{dest}}"`,
-      'template.exec_cmd: {{dest}} cannot be used here because several files',
+      'template.exec_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
   ])('refuse %j', (text, message) => {
     expect(() => resourcesOf(text)).toThrow(message);
@@ -648,7 +648,7 @@ describe('settings', () => {
   it.each([
     [['--nosuch'], 'unknown flag --nosuch'],
     [['extra'], 'unexpected argument "extra"'],
-    [['--interval'], '--interval requires a value: interval between polls'],
+    [['--interval'], '--interval requires a value: how often to poll the backend'],
     [['--interval', '0'], '"0" for flag --interval: must be greater than 0'],
     [['--wait', '5s:1s'], '"5s:1s" for flag --wait: must be a delay'],
     [['--watch=perhaps'], '"perhaps" for flag --watch: must be true or false'],

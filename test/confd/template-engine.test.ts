@@ -79,12 +79,12 @@ describe('the language of a template', () => {
   });
 
   it('is named in every error, with the setting that selects the other one', () => {
-    const go = '(parsed as a Go template; if it is Handlebars, set engine = "handlebars" in the resource)';
+    const go = '(parsed as a Go template; if the file is Handlebars, set engine = "handlebars" in the resource)';
     expect(() => run('{{range}}')).toThrow(go);
     expect(() => run('{{$x := getv "/none"}}')).toThrow(TemplateError);
     expect(() => run('{{$x := getv "/none"}}')).toThrow(go);
     expect(() => run('{{#if}}')).toThrow(
-      '(parsed as Handlebars; if it is a Go template, set engine = "go" in the resource)',
+      '(parsed as Handlebars; if the file is a Go template, set engine = "go" in the resource)',
     );
   });
 });

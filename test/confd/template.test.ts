@@ -167,7 +167,7 @@ const refuses: readonly [string, RegExp][] = [
   ['{{printf "x" 1}}', /printf: too many arguments/],
   ['{{printf "%y" 1}}', /printf: unknown verb %y/],
   ['{{printf "%d" "x"}}', /printf: an argument cannot be formatted with %d/],
-  ['{{index (split "a" ",") 1}}', /index: the item does not exist/],
+  ['{{index (split "a" ",") 1}}', /index: key not found or index out of range/],
   ['{{var "x"}}', /var: variable x is not set/],
   ['{{regexMatch "(" "x"}}', /regexMatch: the pattern is not a valid regular expression/],
   [

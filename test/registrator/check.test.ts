@@ -195,7 +195,7 @@ describe('probes', () => {
     });
     try {
       await run({ grpc: true }, port);
-      await expect(run({ grpc: 'ill' }, port)).rejects.toThrow('the server reports that it is not serving');
+      await expect(run({ grpc: 'ill' }, port)).rejects.toThrow('the gRPC health status is not SERVING');
     } finally {
       server.forceShutdown();
     }

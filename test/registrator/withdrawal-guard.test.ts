@@ -30,7 +30,7 @@ describe('the guard against withdrawing too many instances', () => {
     expect(apply('up', 'up', 'up', 'up')).toBe('up up up up');
     const kept =
       'keeping an unhealthy instance registered because too many instances of the service are failing at once';
-    const follows = 'instance is no longer held by --max-withdrawn; its health checks determine its state again';
+    const follows = '--max-withdrawn no longer applies to this instance; using its health check status again';
     expect(lines).toEqual([kept, kept, follows, follows]);
   });
 

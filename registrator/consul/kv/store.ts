@@ -115,7 +115,7 @@ export class KvStore {
     for (const { verb, key } of operations) {
       const { delay } = snapshot.cell(key);
       if (verb !== 'lock' || delay === undefined) continue;
-      if (delay.lease === 0n) this.#onDamaged(delay, 'the lock delay has no lease');
+      if (delay.lease === 0n) this.#onDamaged(delay, 'the lock-delay key is not attached to a lease');
       else {
         const { grantedTTL, TTL } = await this.#client.leaseTimeToLive(delay.lease);
         if (grantedTTL - TTL <= LOCK_DELAY_SECONDS_MAX) continue;
