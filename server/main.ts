@@ -27,7 +27,8 @@ const help = `usage: roster COMMAND [flags]
   init          generate a member's configuration file and systemd unit
   config        show the effective roster serve settings and their sources
   gateway       forward TCP connections to cluster members
-  grpc-proxy    coalesce watches and lease renewals, and cache reads
+  grpc-proxy    run a proxy that caches reads and coalesces watches and
+                lease renewals
   snapshot      verify a snapshot or restore it to a new data directory
   convert       convert an etcd data directory
   recover       check a stopped member's data directory, or recover from a lost

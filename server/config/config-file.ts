@@ -70,7 +70,7 @@ export function parseConfigFile(content: string, path: string, known: KnownKeys)
   const document = readDocument(content, path);
   if (document === undefined || document.data === null) return [];
   const root = document.data;
-  if (!isObject(root)) throw new UsageError(`${path}: must be a YAML mapping, such as "name: a"`);
+  if (!isObject(root)) throw new UsageError(`${path}: must be a YAML mapping, such as "name: member-1"`);
   const lineOf = (...keys: string[]) => document.lineOf(keys);
 
   const settings: FileSetting[] = [];

@@ -8,7 +8,7 @@ import { duration, flag, list, literal, text } from '../../lib/flags/values.ts';
 
 /** Used by every command that looks up SRV records: members, gateway and proxy. */
 export const srvFlags = {
-  'discovery-srv': text('', 'DNS domain to query for SRV records of the members'),
+  'discovery-srv': text('', 'DNS domain whose SRV records list the cluster members'),
   'discovery-srv-name': text('', 'suffix for the SRV service name, as in _etcd-server-NAME._tcp'),
   'discovery-dns-servers': list('DNS servers to query, as address or address:port (default: the system resolvers)'),
 } as const satisfies FlagTable;
@@ -32,7 +32,7 @@ export const discoveryFlags = {
   'discovery-cert': text('', 'client certificate for the discovery service (PEM file)'),
   'discovery-key': text('', 'private key for --discovery-cert (PEM file)'),
   'discovery-cacert': text('', 'CA certificates used to verify the discovery service (PEM file)'),
-  'discovery-user': literal('', 'username for the discovery service, as NAME or NAME:PASSWORD'),
+  'discovery-user': literal('', 'credentials for the discovery service, as NAME or NAME:PASSWORD'),
   'discovery-password': literal('', 'password for --discovery-user'),
 } as const satisfies FlagTable;
 

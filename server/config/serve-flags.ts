@@ -54,13 +54,13 @@ export const serveFlags = {
     10_000,
     1,
     100_000_000,
-    'has no effect: the log is truncated as soon as its entries are in the database',
+    'has no effect: the Raft log is truncated as soon as its entries are saved to the database',
   ),
   'snapshot-catchup-entries': whole(
     5000,
     1,
     100_000_000,
-    'number of log entries to retain so that slow followers can catch up',
+    'number of Raft log entries to retain so that slow followers can catch up',
   ),
   'heartbeat-interval': whole(100, 1, 60_000, 'interval between leader heartbeats, in milliseconds'),
   'election-timeout': whole(
@@ -73,7 +73,10 @@ export const serveFlags = {
     true,
     'start the first election soon after startup instead of waiting a full election timeout',
   ),
-  'pre-vote': flag(true, 'check that an election can be won before starting it, which avoids disruptive elections'),
+  'pre-vote': flag(
+    true,
+    'enable the Raft pre-vote phase, which prevents a rejoining member from disrupting the cluster',
+  ),
   'listen-peer-urls': urls([DEFAULT_PEER_URL], 'URLs to listen on for peer traffic'),
   'listen-client-urls': urls(['http://localhost:2379'], 'URLs to listen on for client traffic'),
   'advertise-client-urls': urls(
@@ -100,13 +103,13 @@ export const serveFlags = {
   'backend-batch-interval': duration(
     BATCH_INTERVAL_MS,
     0,
-    'maximum delay before changes, already durable in the log, are flushed to the database (0: 5s; etcd: 100ms)',
+    'maximum time before changes in the write-ahead log are flushed to the database; does not affect durability (0 uses the default; etcd defaults to 100ms)',
   ),
   'backend-batch-limit': whole(
     10_000,
     0,
     10_000_000,
-    'number of pending changes that triggers an immediate flush to the database (0: 10000)',
+    'number of pending changes that triggers an immediate flush to the database (0 uses the default)',
   ),
   'quota-backend-bytes': whole(
     0,
@@ -116,13 +119,9 @@ export const serveFlags = {
   ),
   'quota-manual-disarm': flag(
     false,
-    'keep the NOSPACE alarm active until `alarm disarm`, as etcd does, instead of clearing it when space is freed',
+    'keep the NOSPACE alarm active until you run `rosterctl alarm disarm` (the etcd behavior), instead of clearing it when space is freed',
   ),
-  'corrupt-check-time': duration(
-    0,
-    0,
-    "interval between the leader's data consistency checks across members (0: disabled)",
-  ),
+  'corrupt-check-time': duration(0, 0, 'how often the leader checks that all members have the same data (0: disabled)'),
   'experimental-initial-corrupt-check': flag(
     false,
     'compare data with the other members at startup and exit if it differs',
@@ -140,7 +139,7 @@ export const serveFlags = {
   ),
   'auto-compaction-retention': text(
     '0',
-    'history to retain: hours (1), a duration (30m), or a number of revisions in revision mode (0: keep all history)',
+    'how much history to keep: a number of hours or a duration such as 30m in periodic mode, or a number of revisions in revision mode (0: keep all history)',
   ),
   'max-txn-ops': whole(128, 1, 1_000_000, 'maximum number of operations in a transaction'),
   'max-request-bytes': whole(1_572_864, 1, REQUEST_BYTES_MAX, 'maximum request size, in bytes'),
@@ -148,7 +147,7 @@ export const serveFlags = {
     10_000,
     1,
     UINT32_MAX,
-    'maximum number of concurrent HTTP/2 streams per connection (etcd: unlimited)',
+    'maximum number of concurrent HTTP/2 streams per connection; etcd has no limit by default',
   ),
   'grpc-keepalive-min-time': durationOrOff(
     5000,
@@ -167,7 +166,12 @@ export const serveFlags = {
     'simple',
     "authentication token type: 'simple', or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m",
   ),
-  'auth-token-ttl': whole(300, 0, UINT32_MAX, 'idle time before a simple token expires, in seconds (0: 300)'),
+  'auth-token-ttl': whole(
+    300,
+    0,
+    UINT32_MAX,
+    'idle time before a simple token expires, in seconds (0 uses the default)',
+  ),
   'bcrypt-cost': whole(
     BCRYPT_COST,
     BCRYPT_COST_MIN,
@@ -184,13 +188,16 @@ export const serveFlags = {
     'URLs to listen on for HTTP only; --listen-client-urls then serves only gRPC (default: both share the same URLs)',
   ),
   cors: {
-    ...originList('origins (https://host) allowed to make cross-origin API requests'),
+    ...originList('origins allowed to make cross-origin API requests, such as https://example.com'),
     initial: ORIGINS_BY_DEFAULT,
   },
   'host-whitelist': wordSet('allowed Host headers for HTTP requests without TLS; protects against DNS rebinding'),
   'listen-metrics-urls': optionalUrls('additional URLs that serve only /metrics, /health, /livez and /readyz'),
   metrics: choice('basic', ['basic', 'extensive'], "level of detail for /metrics; 'extensive' adds RPC durations"),
-  'enable-pprof': flag(false, 'accepted for compatibility; /debug/pprof/ explains how to profile Node.js instead'),
+  'enable-pprof': flag(
+    false,
+    'accepted for etcd compatibility; /debug/pprof/ serves Node.js profiling instructions instead of Go profiles',
+  ),
   'warning-unary-request-duration': duration(
     300,
     0,
@@ -204,7 +211,7 @@ export const serveFlags = {
   logger: choice(
     'zap',
     ['zap', 'capnslog'],
-    "'capnslog', the logger in etcd 3.4 and earlier, selects --log-format console",
+    "accepted for etcd 3.4 compatibility; 'capnslog' is equivalent to --log-format console",
   ),
   'log-outputs': logOutputs,
   'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),

@@ -15,7 +15,7 @@ export const tlsFlags = {
   'cert-file': text('', 'server certificate presented to clients (PEM file); required for https:// listen URLs'),
   'key-file': text('', 'private key for --cert-file (PEM file)'),
   'client-cert-file': text('', 'has no effect: the JSON gateway runs in-process and needs no client certificate'),
-  'client-key-file': text('', 'has no effect; see --client-cert-file'),
+  'client-key-file': text('', 'has no effect: the JSON gateway runs in-process and needs no client key'),
   'trusted-ca-file': text(
     '',
     'CA certificates used to verify clients (PEM file); if set, every client must present a certificate',
@@ -109,7 +109,7 @@ function checkNames(values: TlsFlags): void {
     ['peer-cert-allowed-hostname', 'peer-trusted-ca-file'],
   ] as const) {
     if (values[name].length > 0 && values[ca] === '') {
-      throw new UsageError(`--${name} requires --${ca}; without it, certificates are not requested`);
+      throw new UsageError(`--${name} requires --${ca}; without a CA, the server does not request client certificates`);
     }
   }
   if (values['peer-cert-allowed-cn'].length > 0 && values['peer-cert-allowed-hostname'].length > 0) {

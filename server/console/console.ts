@@ -132,7 +132,7 @@ class Console {
     const sent = body instanceof BodyTooLarge ? undefined : parsed(body.toString('utf8'));
     const { name, password } = sent ?? {};
     if (typeof name !== 'string' || typeof password !== 'string') {
-      return c.json({ error: 'expected a JSON object with the strings "name" and "password"' }, 400);
+      return c.json({ error: 'expected a JSON object with the string fields "name" and "password"' }, 400);
     }
     const answer = await this.#api.call(rpcs.authenticate.http[0]!, { name, password }, undefined, connectionOf(c));
     if (answer instanceof RosterError) return failed(c, answer);

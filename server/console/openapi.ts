@@ -41,7 +41,7 @@ const MEMBER = {
 };
 const SAMPLE = {
   type: 'object',
-  description: 'A five-second load sample from the responding member.',
+  description: 'Load on the responding member over a five-second interval.',
   properties: {
     reads: number('Reads per second.'),
     writes: number('Writes per second.'),
@@ -66,7 +66,7 @@ function ranges(description: string): Json {
   return {
     type: 'array',
     items: range,
-    description: `${description} Each item is a base64-encoded start and end key. A null end means no upper bound.`,
+    description: `${description} Each range is a pair of base64-encoded start and end keys. A null end key means no upper bound.`,
   };
 }
 
@@ -84,7 +84,10 @@ export const CONSOLE_PATHS: Json = {
         root: { type: 'boolean', description: 'Whether the user has full access.' },
         reads: ranges('Key ranges the user can read.'),
         writes: ranges('Key ranges the user can write.'),
-        readOnly: orNull('string', 'Why the console is read-only: `flag` or `remote`.'),
+        readOnly: orNull(
+          'string',
+          'Why the console is read-only: `flag` (--console=read-only) or `remote` (remote client with authentication disabled).',
+        ),
         name: text('Display name of the cluster, from the /_roster/name key.'),
         member: text('Name of the responding member.'),
         memberId: text('ID of the responding member, in hexadecimal.'),

@@ -221,7 +221,7 @@ describe('a request to /config', () => {
   it('limits the size of the response', async () => {
     for (let i = 0; i < 12; i++) put({ [`${i}${'\x01'.repeat(MIB / 2)}`]: '' });
     for (let i = 0; i < 12; i++) put({ [`k${i}`]: '\x01'.repeat(MIB / 2) });
-    await expectError('web-default.json', 413, 'exceeds 64 MiB');
+    await expectError('web-default.json', 413, 'exceeds the 64 MiB limit');
   });
 
   it.each([

@@ -109,7 +109,11 @@ export async function deletePrefix(
   { call, key, parameters, conditions }: ChangeRequest,
 ): Promise<Response> {
   if (conditions.match !== undefined || conditions.noneMatch !== undefined) {
-    throw badRequest('BadHeader', 'If-Match and If-None-Match require a single key', 'Remove either the prefix parameter or the header.');
+    throw badRequest(
+      'BadHeader',
+      'If-Match and If-None-Match require a single key',
+      'Remove either the prefix parameter or the header.',
+    );
   }
   if (key === '' && !parameters.flag('all')) {
     throw badRequest('BadParameter', 'this request would delete every key in the store', 'Add &all to confirm.');

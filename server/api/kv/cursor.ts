@@ -30,7 +30,7 @@ export function placeOf(parameters: Parameters, prefix: ByteString): Place {
   if (match === null || !Number.isSafeInteger(Number(match[1])) || !from.startsWith(prefix)) {
     throw badRequest(
       'BadParameter',
-      'the cursor is not valid for this list',
+      'the cursor is malformed or belongs to a different prefix',
       'Use the `next` value from the previous page, and keep the same path.',
     );
   }

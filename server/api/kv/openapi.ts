@@ -94,7 +94,7 @@ const SCHEMAS: Json = {
   List: object(
     {
       kvs: list(ref('Pair')),
-      count: integer('Total number of matching keys, starting at the cursor.'),
+      count: integer('Total number of matching keys, excluding those on earlier pages.'),
       more: { type: 'boolean', description: 'Whether more entries are available beyond the limit.' },
       next: text('Cursor for the next page.'),
       revision: REVISION,
@@ -183,10 +183,10 @@ const header = (name: string, description: string): Json => ({
   description,
   schema: { type: 'string' },
 });
-const IF_MATCH = header('If-Match', 'Requires the key to be at this revision. Use * to require that the key exists.');
+const IF_MATCH = header('If-Match', 'Succeeds only if the key has this ETag. Use * to require that the key exists.');
 const IF_NONE_MATCH = header(
   'If-None-Match',
-  'Requires the key not to be at this revision. Use * to require that the key does not exist.',
+  'Succeeds only if the key does not have this ETag. Use * to require that the key does not exist.',
 );
 
 const SIGNATURE = [
@@ -236,7 +236,7 @@ function keyPath(): Json {
             'text/event-stream': { schema: ref('WatchMessage') },
           },
         },
-        304: { description: 'The key is still at the given revision.', headers: HEADERS },
+        304: { description: 'The key has not been modified.', headers: HEADERS },
         default: FAILED,
       },
     },
@@ -246,7 +246,7 @@ function keyPath(): Json {
       parameters: parametersOf(['read']),
       responses: {
         200: { description: 'The key exists.', headers: HEADERS },
-        default: { description: 'Same error statuses as GET.' },
+        default: { description: 'An error. Status codes are the same as for GET.' },
       },
     },
     put: {

@@ -105,7 +105,7 @@ function spaceMetrics(registry: Registry, context: RpcContext): void {
   const { gauge } = plainMetrics(registry);
   const { machine } = context;
   const size = () => storeSize(context);
-  const allocated = 'Total size of the underlying database that counts against the quota in bytes.';
+  const allocated = 'Database size that counts against the quota, in bytes.';
   gauge('etcd_mvcc_db_total_size_in_bytes', allocated, () => size().total);
   gauge(
     'etcd_debugging_mvcc_db_total_size_in_bytes',

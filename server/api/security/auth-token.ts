@@ -35,7 +35,7 @@ export function readAuthToken(text: string): 'simple' | JwtOptions {
   if (kind !== 'jwt') throw wrong(`expected "simple" or "jwt,...", got ${JSON.stringify(text)}`);
   const given = readParts(parts);
   const method = given.get('sign-method');
-  if (method === undefined) throw wrong('jwt requires sign-method=...');
+  if (method === undefined) throw wrong('jwt requires sign-method, such as sign-method=RS256');
   const kindOfKey = Object.hasOwn(METHODS, method) ? METHODS[method]! : undefined;
   if (kindOfKey === undefined) {
     throw wrong(`unsupported sign-method ${JSON.stringify(method)}; use one of ${Object.keys(METHODS).join(', ')}`);
@@ -49,7 +49,9 @@ function readParts(parts: readonly string[]): ReadonlyMap<string, string> {
     const at = part.indexOf('=');
     const name = part.slice(0, at);
     if (at < 0 || !(OPTIONS as readonly string[]).includes(name)) {
-      throw wrong(`jwt accepts ${OPTIONS.map((option) => `${option}=...`).join(', ')}; got ${JSON.stringify(part)}`);
+      throw wrong(
+        `invalid option ${JSON.stringify(part)}; jwt accepts ${OPTIONS.map((option) => `${option}=...`).join(', ')}`,
+      );
     }
     if (given.has(name)) throw wrong(`${name} is specified more than once`);
     given.set(name, part.slice(at + 1));
@@ -70,14 +72,14 @@ function readKeys(
   const [publicFile, privateFile] = [given.get('pub-key'), given.get('priv-key')];
   if (wanted.type === 'oct') {
     if (privateFile === undefined)
-      throw wrong(`${method} requires priv-key=..., the file that contains the shared secret`);
+      throw wrong(`${method} requires priv-key=FILE, where FILE contains the shared secret`);
     const key = keyFrom('priv-key', privateFile, createSecretKey);
     if (key.symmetricKeySize === 0)
       throw wrong(`priv-key=${privateFile}: the file is empty; it must contain the shared secret`);
     return { signKey: key, verifyKey: key };
   }
   if (publicFile === undefined && privateFile === undefined)
-    throw wrong(`${method} requires priv-key=..., pub-key=..., or both`);
+    throw wrong(`${method} requires priv-key=FILE, pub-key=FILE, or both`);
   const signKey = privateFile === undefined ? undefined : keyFrom('priv-key', privateFile, createPrivateKey);
   const verifyKey =
     publicFile === undefined ? createPublicKey(signKey!) : keyFrom('pub-key', publicFile, createPublicKey);

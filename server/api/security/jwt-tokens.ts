@@ -56,7 +56,8 @@ export class JwtTokens implements Tokens {
     }
     const claims = { username: user, revision, exp: nowSeconds() + ttlSeconds };
     void settle(this.#sign(claims, signKey), (token) => {
-      if (token instanceof Error) done(otherError(GrpcStatus.INTERNAL, 'cannot sign the token', { cause: token }));
+      if (token instanceof Error)
+        done(otherError(GrpcStatus.INTERNAL, 'cannot sign the authentication token', { cause: token }));
       else done(token);
     });
   }

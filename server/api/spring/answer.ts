@@ -83,7 +83,7 @@ function* renderEnvironment(
 function valueAnswer(name: string, { sources, revision }: Sources): Answer {
   const source = sources.find(({ values }) => values.has(name));
   if (source === undefined) {
-    throw new HttpError(`no value named ${name}`, {
+    throw new HttpError(`configuration key ${name} not found`, {
       status: 404,
       code: 'KeyNotFound',
       hint: 'Use a key name relative to the application prefix, such as db/host.',
@@ -102,7 +102,7 @@ function* encode(pieces: Iterable<string>): Work<{ chunks: Buffer[]; etag: strin
     const chunk = Buffer.from(text);
     text = '';
     bytes += chunk.length;
-    if (bytes > BODY_BYTES_MAX) throw tooLarge(`the response exceeds ${BODY_BYTES_MAX / 2 ** 20} MiB`);
+    if (bytes > BODY_BYTES_MAX) throw tooLarge(`the response exceeds the ${BODY_BYTES_MAX / 2 ** 20} MiB limit`);
     hash.update(chunk);
     chunks.push(chunk);
   };

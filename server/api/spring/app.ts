@@ -70,7 +70,7 @@ function requestOf(c: Context) {
   const address = parseAddress(new URL(c.req.url).pathname, c.req.query('useDefaultLabel') !== undefined);
   const wait = c.req.query('wait');
   if (wait !== undefined && !(/^[0-9]{1,3}$/.test(wait) && Number(wait) <= WAIT_SECONDS_MAX)) {
-    const hint = `Specify up to ${WAIT_SECONDS_MAX} seconds, and send an If-None-Match header.`;
+    const hint = `Use a number of seconds from 0 to ${WAIT_SECONDS_MAX}, together with an If-None-Match header.`;
     throw badRequest('BadParameter', `parameter "wait" has an invalid value: "${wait}"`, hint);
   }
   return {

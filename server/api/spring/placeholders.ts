@@ -42,7 +42,7 @@ class Resolver {
       const start = text.indexOf('${', at);
       if (start < 0 || depth === DEPTH_MAX) break;
       if (++this.#placeholders > PLACEHOLDERS_MAX)
-        throw overLimit(`the values contain more than ${PLACEHOLDERS_MAX} placeholders`);
+        throw overLimit(`the configuration contains more than ${PLACEHOLDERS_MAX} placeholders`);
       if (text[start - 1] === '\\') {
         result += `${text.slice(at, start - 1)}\${`;
         at = start + 2;
@@ -84,7 +84,7 @@ class Resolver {
 
   #check(more: number): void {
     if (this.#length + more <= LENGTH_MAX) return;
-    throw overLimit('the values are too long after resolving placeholders');
+    throw overLimit('the configuration values are too long after resolving placeholders');
   }
 }
 

@@ -76,7 +76,8 @@ export function* buildTree(properties: Properties, order: Iterable<string> = pro
       throw badRequest('TooDeep', `the property ${name.slice(0, 60)}... has ${TOO_DEEP}`, hint);
     }
     containers += setValue(root, names.length > 0 ? names : [name], properties.get(name)!);
-    if (containers > CONTAINERS_MAX) throw tooLarge(`the document exceeds ${CONTAINERS_MAX} maps and lists`);
+    if (containers > CONTAINERS_MAX)
+      throw tooLarge(`the configuration contains more than ${CONTAINERS_MAX} maps and lists`);
     yield;
   }
   return root;

@@ -47,7 +47,8 @@ export function estimateBytes({ machine }: RpcContext, prefixes: readonly string
 export function* readSources({ machine }: RpcContext, prefixes: readonly string[]): Work<Sources> {
   const { revision } = machine.store;
   const readers = prefixes.map((prefix) => orThrow(machine.rangeReader(rangeOf(prefix))));
-  const exceeds = (limit: string) => tooLarge(`the keys under ${prefixes.join(' and ')} exceed ${limit}`);
+  const exceeds = (limit: string) =>
+    tooLarge(`the configuration under ${prefixes.join(' and ')} exceeds the limit of ${limit}`);
   try {
     if (readers.reduce((sum, { count }) => sum + count, 0) > KEYS_MAX) throw exceeds(`${KEYS_MAX} keys`);
     const sources: Source[] = [];

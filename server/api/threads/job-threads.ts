@@ -164,7 +164,7 @@ export class JobThreads<Job, Result> {
 /** The job has exceeded its time limit. */
 export class TookTooLong extends Error {
   constructor() {
-    super('the job timed out');
+    super('the worker thread timed out');
   }
 }
 
