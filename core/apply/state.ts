@@ -53,10 +53,10 @@ function* restoreAll({ backend, lessor, store }: State): Generator<number, Resto
   const applied = readApplied(backend);
   const pending = readSnapshotMark(backend);
   if (applied.index === 0 && store.revision > 1)
-    throw damaged('it has revisions, but no record of the last applied entry');
+    throw damaged('the database has revisions, but no record of the last applied entry');
   if (pending !== undefined && (pending.index !== applied.index || pending.term !== applied.term)) {
     throw damaged(
-      `it is marked as a snapshot of entry ${pending.index}, but its last applied entry is ${applied.index}`,
+      `the database is marked as a snapshot of entry ${pending.index}, but its last applied entry is ${applied.index}`,
     );
   }
   return { applied, pending };

@@ -101,7 +101,7 @@ function checkAgainst(found: Recovered, mark: SnapshotPlace): LogDamage | undefi
   }
   const term = termOf(found, mark.index);
   if (mark.index <= found.hardState.commit && term !== mark.term) {
-    const text = `entry ${mark.index} was committed with term ${term}, but the database has it with term ${mark.term}`;
+    const text = `entry ${mark.index} was committed with term ${term}, but the database records term ${mark.term}`;
     return logDamage('inconsistent', file, SEGMENT_HEADER_BYTES, text);
   }
   return undefined;

@@ -235,7 +235,7 @@ class Recovery {
     if (inconsistent !== undefined) return inconsistent;
     const expected = this.#expected;
     if (expected === undefined) {
-      const why = 'although it had been synced to disk: older log files have already been removed';
+      const why = 'although it was synced to disk before older log files were removed';
       const text = `the record at byte ${run.end} of ${segment.name} is damaged, ${why}`;
       return logDamage('damaged-record', segment.name, run.end, text);
     }

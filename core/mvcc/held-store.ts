@@ -48,7 +48,10 @@ export class HeldStore {
   /** Returns an error if a snapshot has replaced the store, so that the read cannot continue. */
   replaced(): RosterError | undefined {
     if (this.store === this.#source.store()) return undefined;
-    return otherError(GrpcStatus.UNAVAILABLE, 'the member installed a snapshot during the read: try again');
+    return otherError(
+      GrpcStatus.UNAVAILABLE,
+      'the read was interrupted because the member installed a snapshot; try again',
+    );
   }
 
   hold(): void {

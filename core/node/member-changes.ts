@@ -91,5 +91,5 @@ function confChangeFor(change: MemberChange): ConfChange {
 /** A membership change must have exactly one action. */
 export function checkForm({ add, promote, remove }: Omit<MemberChange, 'id'>): RosterError | undefined {
   if ([add, promote, remove].filter((part) => part !== undefined).length === 1) return undefined;
-  return otherError(GrpcStatus.INVALID_ARGUMENT, 'a membership change adds, promotes or removes one member');
+  return otherError(GrpcStatus.INVALID_ARGUMENT, 'a membership change must add, promote or remove exactly one member');
 }

@@ -251,7 +251,7 @@ export class WatchStream implements WatcherStream {
     if (this.#watchers.size + this.#ended.size >= most)
       return `etcdserver: too many watches on one stream (limit ${most})`;
     if (this.#hub.watchersBytes + WATCHER_BYTES + key.length + end.length > this.#hub.limits.watchersBytesMax) {
-      return 'etcdserver: watch memory limit reached: use another member, or watch a prefix instead of many keys';
+      return 'etcdserver: watch memory limit reached: connect to another member or watch a prefix instead of many keys';
     }
     return undefined;
   }

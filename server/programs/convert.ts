@@ -21,7 +21,10 @@ const flags = {
     'convert one member of a multi-member cluster into the first member of a new cluster; stop all other members first',
   ),
   'assume-stopped': list('with --force-new-cluster: names or IDs of unreachable members that you know are stopped'),
-  'etcd-version': text('', 'exact etcd version that last used DIR, such as 3.4.23; rarely needed'),
+  'etcd-version': text(
+    '',
+    'exact etcd version that last used DIR, such as 3.4.23; required only if the conversion asks for it',
+  ),
   'drop-v2-auth': flag(false, 'omit v2 API users and roles, leaving the v2 keys protected only by v3 authentication'),
   'drop-v2-conflicts': flag(false, 'omit v2 keys that conflict with v3 keys or have unsupported names'),
   'drop-v2-keys': flag(false, 'omit all v2 keys'),

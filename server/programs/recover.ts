@@ -18,7 +18,7 @@ const flags = {
   'data-dir': literal('', 'data directory of the stopped member'),
   'accept-loss': flag(
     false,
-    'recover a single-member cluster from its database when the write-ahead log is damaged or missing; writes acknowledged in the last few seconds before it stopped may be lost',
+    'recover a single-member cluster from its database when the write-ahead log is damaged or missing; writes acknowledged in the last few seconds before shutdown may be lost',
   ),
 } as const satisfies FlagTable;
 
@@ -44,7 +44,7 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
     dataDir,
     bootstrap: nothing,
     founders: refuse(
-      'the database is missing. Start the member to rebuild it, which works only if the write-ahead log has the full history',
+      'the database is missing. If the write-ahead log has the full history, start the member to rebuild the database',
     ),
     forceNewCluster: false,
     acceptLoss: values['accept-loss'],

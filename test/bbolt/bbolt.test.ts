@@ -125,7 +125,7 @@ describe('a damaged database file', () => {
     [
       'too many rows',
       (bytes) => bytes.writeUInt16LE(999, 3 * PAGE + 10),
-      'page 3 is too small for the 999 rows it claims',
+      'page 3 is too small for its row count of 999',
     ],
     ['a page without rows', (bytes) => bytes.writeUInt16LE(0, 3 * PAGE + 10), 'page 3 is empty'],
     [
@@ -157,7 +157,7 @@ describe('a damaged database file', () => {
     [
       'a page that is referred to twice',
       (bytes) => bytes.writeUInt32LE(2, 5 * PAGE + 16 + 16 + 8),
-      'page 2 starts with a lower key than its parent branch specifies',
+      'page 2 starts with a key below the range of its parent page',
     ],
     ['a loop of pages', (bytes) => bytes.writeUInt32LE(5, 5 * PAGE + 16 + 8), 'bucket "key" has more than 64 levels'],
     [

@@ -73,7 +73,7 @@ describe('a membership change', () => {
       for (const what of [{}, { remove: 2n, promote: 3n }])
         node.changeMembers(what, (result) => texts.push((result as Error).message));
     expect(texts).toEqual(
-      Array.from({ length: 4 }, () => expect.stringMatching(/adds, promotes or removes one member/)),
+      Array.from({ length: 4 }, () => expect.stringMatching(/must add, promote or remove exactly one member/)),
     );
   });
 

@@ -61,7 +61,7 @@ export async function membersBySrv(
     const records = found.map(({ url }) => url).join(', ');
     const why = [
       ...reasons,
-      `the records list ${records}, but --initial-advertise-peer-urls is ${self.advertised.join(', ')}`,
+      `the SRV records point to ${records}, but --initial-advertise-peer-urls is ${self.advertised.join(', ')}`,
     ];
     throw refusal(`cannot find local etcd member "${self.name}" in SRV records of ${at.domain}: ${why.join('; ')}`);
   }

@@ -113,7 +113,7 @@ export function checkHandshake(
   { isRemoved, origin, followsLiveLeader = false }: HandshakeState,
 ): Accepted | Refused {
   const lane = (Object.keys(LANE_PATHS) as Lane[]).find((name) => LANE_PATHS[name] === path);
-  if (lane === undefined) return { status: 404, text: 'this path does not accept connections' };
+  if (lane === undefined) return { status: 404, text: 'unknown peer connection path' };
   if (headers[PROTOCOL_HEADER] !== PEER_PROTOCOL) {
     return {
       status: 400,
@@ -163,7 +163,7 @@ export function removedText(id: bigint): string {
 }
 
 function foreignText(id: bigint): string {
-  return `the data directory of member ${hexId(id)} does not belong to this cluster: either the member or the rest of the cluster was restored from a snapshot, but not both`;
+  return `the data directory of member ${hexId(id)} does not belong to this cluster: the member was restored from a snapshot without the rest of the cluster, or vice versa`;
 }
 
 /** The reason why a member must stop, as reported by another one. */

@@ -82,7 +82,7 @@ function fileProblems({ side, tls }: TlsSide, nowMs: number): Problem[] {
   const updateMs = tls?.credentials.revoked?.nextUpdateMs;
   if (updateMs !== undefined && updateMs < nowMs) {
     const text = `the revocation list in --${side}-crl-file has been out of date since ${dateOf(updateMs)}`;
-    const remedy = `Get a current list from the CA so that recent revocations take effect. ${RELOADED}`;
+    const remedy = `Get an updated CRL from the CA so that recent revocations take effect. ${RELOADED}`;
     found.push({ name: 'revocation_list_outdated', severity: 'warning', text, remedy });
   }
   return found;

@@ -8,7 +8,7 @@ export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
   if (client === undefined || peer === undefined) return [];
   if ((client.credentials.ca ?? []).length > 0 && (peer.credentials.ca ?? []).length === 0) {
     const text =
-      'clients must present a certificate, but peers do not, so anyone who can reach the peer port can read and modify all keys';
+      'certificates are required for clients but not for peers, so anyone who can reach the peer port can read and modify all keys';
     const remedy = 'Set --peer-trusted-ca-file to a CA that signs only peer certificates (docs/tls.md).';
     return [{ name: 'peer_port_accepts_clients', severity: 'warning', text, remedy }];
   }

@@ -151,7 +151,7 @@ function matchingMember(
   }
   if (member.name !== '') {
     return refusal(
-      `member ${hex(member.ID)} (${member.name}) has been started before, but its data directory is empty; reusing its ID could let it vote twice. Remove the member and add it again`,
+      `member ${hex(member.ID)} (${member.name}) has been started before, but its data directory is empty; reusing its ID could let it vote twice in one election. Remove the member and add it again`,
     );
   }
   return member;

@@ -47,7 +47,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<RecoveredL
   const { wal, recovered, applied, self, directory, log } = options;
   const marker = join(directory, MARKER);
   if (fs.existsSync(marker)) {
-    log.warn('ignoring --force-new-cluster because a previous start already forced a new cluster; remove the flag');
+    log.warn('ignoring --force-new-cluster because it was already applied on an earlier start; remove the flag');
     return recovered;
   }
   const forced = forcedEntries(recovered, applied, self);
@@ -129,7 +129,7 @@ export function forcedEntries(
   if (!conf.voters.includes(self)) {
     return otherError(
       GrpcStatus.FAILED_PRECONDITION,
-      '--force-new-cluster: this member does not belong to a cluster (it never caught up or was removed), so it has no data to keep',
+      '--force-new-cluster: this member does not belong to a cluster (it never caught up or was removed), so it has no data to start a new cluster from',
     );
   }
   const removed = [...conf.voters, ...conf.learners].filter((id) => id !== self);

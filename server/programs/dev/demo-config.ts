@@ -18,7 +18,7 @@ export interface DemoOptions {
 const RELEASES = [
   { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Initial settings', values: { pool: '10', timeout: '5s' } },
   { prefix: CONFIGURATION, by: 'bob', message: 'Add the greeting', values: { greeting: 'hello' } },
-  { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Grow the pool for the sale', values: { pool: '25' } },
+  { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Raise the pool size for the sale', values: { pool: '25' } },
 ];
 
 /** Must be called once, on a new store. */

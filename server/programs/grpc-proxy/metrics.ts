@@ -28,14 +28,14 @@ export function proxyMetrics({ cache, watches, leases, calls, clientBytes }: Pro
   );
   counter(
     `${prefix}events_coalescing_total`,
-    'Events delivered to additional clients of a shared watch.',
+    'Events delivered through coalesced watches, excluding the first client of each watch.',
     () => watches.eventsShared,
   );
   gauge('roster_grpc_proxy_cache_bytes', 'Size of the cached responses in bytes.', () => cache.bytes);
   gauge('roster_grpc_proxy_watchers', 'Client watches.', () => watches.receivers);
   gauge(
     'roster_grpc_proxy_upstream_watchers',
-    'Upstream watches that serve the client watches.',
+    'Watches that the proxy has open on the cluster.',
     () => watches.broadcasts,
   );
   counter('roster_grpc_proxy_lease_renewals_total', 'Lease renewals requested by clients.', () => leases.asked);

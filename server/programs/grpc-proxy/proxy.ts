@@ -207,7 +207,7 @@ async function endpointsOf(flags: ProxyFlags): Promise<readonly string[]> {
   const found = await endpointsBySrv(dns, { domain, serviceName: flags['discovery-srv-name'] });
   const usable = found.filter(({ url }) => flags['insecure-discovery'] || url.startsWith('https:'));
   if (usable.length > 0) return usable.map(({ url }) => url);
-  const text = `the SRV records for ${domain} list ${found.map(({ url }) => url).join(', ')}, which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
+  const text = `the SRV records for ${domain} list only endpoints without TLS (${found.map(({ url }) => url).join(', ')}), which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 

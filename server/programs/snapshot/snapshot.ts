@@ -38,7 +38,7 @@ const restoreFlags = {
     0,
     0,
     Number.MAX_SAFE_INTEGER / 2,
-    'amount to add to the revision so that clients never see a revision reused (requires --mark-compacted)',
+    'amount to add to the restored revision so that revision numbers are not reused (requires --mark-compacted)',
   ),
   'mark-compacted': flag(
     false,
@@ -48,12 +48,7 @@ const restoreFlags = {
     '',
     'point in time to restore from a backup directory, such as 2026-01-31T12:00:00Z (default: the latest)',
   ),
-  'initial-memory-map-size': whole(
-    0,
-    0,
-    Number.MAX_SAFE_INTEGER,
-    'accepted for compatibility: the database grows as needed',
-  ),
+  'initial-memory-map-size': whole(0, 0, Number.MAX_SAFE_INTEGER, 'has no effect: the database grows as needed'),
 } as const satisfies FlagTable;
 
 const help = `usage: roster snapshot status FILE [flags]

@@ -139,7 +139,7 @@ class Page {
       throw pageError(`${name} has type ${type}, expected a leaf or branch`);
     this.count = bytes.readUInt16LE(10);
     if (PAGE_HEADER_BYTES + this.count * ELEMENT_HEADER_BYTES > bytes.length) {
-      throw pageError(`${name} is too small for the ${this.count} rows it claims`);
+      throw pageError(`${name} is too small for its row count of ${this.count}`);
     }
   }
 
@@ -192,7 +192,7 @@ export class BucketRows {
     const key = leaf.data(index, position, 0, keyBytes);
     if (keyBytes === 0) throw pageError(`row ${index + 1} of ${leaf.name} has no key`);
     if (index === 0 && this.#lowest.compare(key) > 0)
-      throw pageError(`${leaf.name} starts with a lower key than its parent branch specifies`);
+      throw pageError(`${leaf.name} starts with a key below the range of its parent page`);
     if (this.key.length > 0 && this.key.compare(key) >= 0) throw this.#outOfOrder(leaf);
     this.key = key;
     this.value = leaf.data(index, position, keyBytes, leaf.bytes.readUInt32LE(header + 12));

@@ -56,7 +56,7 @@ export function openError(directory: string, cause: Error): RosterError {
 /** An empty file comes from an interrupted creation: LMDB initializes it again. */
 function checkHeader(file: string, size: number): void {
   if (size === 0) return;
-  const advice = 'restore it from a backup, or move it aside to start with an empty store';
+  const advice = 'restore the file from a backup, or rename it to start with an empty store';
   const header = Buffer.alloc(PAGE_SIZE_AT + 4);
   const descriptor = openSync(file, 'r');
   try {

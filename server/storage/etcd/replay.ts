@@ -72,7 +72,7 @@ interface Rules {
 }
 
 const FAILED_READ =
-  'it is a transaction with an invalid read, which the receiving member rejected but this member may have applied';
+  'it is a transaction with an invalid read; the member that received the request rejected it, but this member may have applied it';
 
 /**
  * Members that did not receive a transaction may remove its reads before they check and apply it. Returns that form, or

@@ -19,7 +19,7 @@ export function v2SnapshotPath(folder: string, { index, term }: EntryId): string
 
 /** Returns the v2 store as JSON. Throws a RosterError if the file is missing or damaged. */
 export function readV2Snapshot(path: string): string {
-  if (!fs.existsSync(path)) throw damaged(path, 'the log continues after this snapshot, but the file is missing');
+  if (!fs.existsSync(path)) throw damaged(path, 'the log refers to this snapshot file, but the file is missing');
   try {
     const { crc, data } = decode(SnapshotEnvelope, fs.readFileSync(path));
     if (crc32c(data, 0) === crc) return Buffer.from(decode(SnapshotContent, data).data).toString();

@@ -70,7 +70,7 @@ export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof
       const record = recordAt(bytes, start, start + length);
       if (record?.type === RecordType.CRC) {
         if (crc !== 0 && record.crc !== crc)
-          throw damaged(path, 'its checksum does not continue from the preceding file');
+          throw damaged(path, 'its initial checksum does not match the final checksum of the preceding file');
         crc = record.crc;
       } else {
         const sum = record === undefined ? 0 : crc32c(record.data, crc);
