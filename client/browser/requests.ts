@@ -67,7 +67,7 @@ export class Requests {
   /** The address of a key, or of a prefix, for the protocol `http` or `ws`. */
   urlOf(key: string, query: string, protocol: 'http' | 'ws' = 'http'): string {
     // Browsers resolve these like the names of folders, however they are encoded.
-    if (key === '.' || key === '..') throw new StoreError('refused', `a browser cannot send the key "${key}"`);
+    if (key === '.' || key === '..') throw new StoreError('refused', `the key "${key}" is not supported in browsers`);
     return `${this.#access.url.replace(/^http/, protocol)}/kv/${encodeURIComponent(key)}${query}`;
   }
 

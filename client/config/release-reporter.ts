@@ -82,5 +82,5 @@ export class ReleaseReporter {
 
 function warn(error: Error): void {
   if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return;
-  process.emitWarning(`cannot report which release this instance is running: ${error.message}`, 'RosterWarning');
+  process.emitWarning(`cannot report this instance's current release: ${error.message}`, 'RosterWarning');
 }

@@ -166,7 +166,7 @@ export class Registration extends KeptKeys {
 function ownAddress(): string {
   const [best] = hostAddresses();
   if (best !== undefined) return best.ip;
-  const text = 'this host has no address that other hosts can reach; set the address option';
+  const text = 'cannot find a routable IP address for this host; set the address option';
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 

@@ -124,7 +124,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.#stop.abort();
     this.#tracker.close();
     for (const forget of this.#forget) forget();
-    this.#first?.reject(otherError(GrpcStatus.CANCELLED, 'closed before the first value was loaded'));
+    this.#first?.reject(otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded'));
     this.#wake();
   }
 

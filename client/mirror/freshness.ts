@@ -36,7 +36,7 @@ interface Source {
 
 const newSource = (): Source => ({ confirmedMs: 0, error: undefined, deadlineMs: Number.POSITIVE_INFINITY });
 
-const UNCONFIRMED = new LagError(`the data has not been confirmed as current in ${CONFIRMATION_TTL_MS / 1_000} s`);
+const UNCONFIRMED = new LagError(`no confirmation from the store for ${CONFIRMATION_TTL_MS / 1_000} s`);
 
 /** Combines the sources of one reader, such as its ranges. The reader is stale if any of them is. */
 export class FreshnessTracker {

@@ -10,8 +10,8 @@ const CAUSES: Readonly<Record<StaleCause, string>> = {
   unreachable: 'the store is unreachable',
   'no-leader': 'the cluster has no leader',
   rejected: 'the store is rejecting requests',
-  lagging: 'it is falling behind the store',
-  failed: 'an operation is failing',
+  lagging: 'updates from the store are delayed',
+  failed: 'an error is preventing updates',
 };
 
 /** One sentence about `reader`. */
@@ -48,7 +48,7 @@ export function trackFreshness(reader: string, log: Logger): FreshnessTracker {
     }
   };
   return new FreshnessTracker(onChange, () =>
-    log.warn({ reader }, 'the store was restored or rebuilt; reading it again'),
+    log.warn({ reader }, 'the store was restored or rebuilt; reloading its data'),
   );
 }
 

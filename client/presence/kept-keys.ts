@@ -128,7 +128,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
       await compared;
     }
     if (this.#stop.signal.aborted)
-      throw otherError(GrpcStatus.CANCELLED, `the registration of ${this.title} is closed`);
+      throw otherError(GrpcStatus.CANCELLED, `cannot register ${this.title}: the registration was closed`);
     const problem = this.#problem;
     if (problem !== undefined && !(problem instanceof RosterError && problem.kind === 'unreachable')) throw problem;
   }

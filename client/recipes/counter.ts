@@ -24,7 +24,10 @@ export class Counter {
       async (memory) => {
         const next = (await this.#read(memory)) + amount;
         if (!Number.isSafeInteger(next)) {
-          throw otherError(GrpcStatus.OUT_OF_RANGE, `${this.#key} would be ${next}, which is not a safe integer`);
+          throw otherError(
+            GrpcStatus.OUT_OF_RANGE,
+            `cannot update counter ${this.#key}: ${next} is not a safe integer`,
+          );
         }
         memory.put(this.#key, String(next));
         return next;

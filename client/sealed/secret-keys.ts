@@ -112,7 +112,7 @@ export class SecretKeys {
 
   #openSpring(hex: string): string {
     if (hex.length % 32 !== 0 || !/^[0-9a-f]+$/i.test(hex)) {
-      throw failed('the {cipher} value is truncated or requires a keystore or RSA, which are not supported');
+      throw failed('cannot decrypt the {cipher} value: it is truncated or requires a keystore or RSA (not supported)');
     }
     const secret = this.#spring?.open(hex);
     if (secret === undefined) {

@@ -26,7 +26,7 @@ function describeError({ prefix, problem }: ReleaseError): string {
         max: size(problem.max),
       });
     case 'too-many-changes':
-      return t('This changes {n} keys; a release is limited to {max}.', { n: problem.changes, max: problem.max });
+      return t('Cannot change {n} keys in one release (limit: {max}).', { n: problem.changes, max: problem.max });
     case 'canary-in-progress':
       return t('Canary in progress for release {n}. Promote or abort it first.', { n: problem.canary });
     case 'no-stable-release':

@@ -35,7 +35,7 @@ export function createMap(args: readonly GoValue[]): GoMap {
   const entries = new Map<ByteString, GoValue>();
   for (let i = 0; i < args.length; i += 2) {
     const name = args[i];
-    if (typeof name !== 'string') throw new GoCallError('names must be strings');
+    if (typeof name !== 'string') throw new GoCallError('map keys must be strings');
     entries.set(name, args[i + 1] ?? null);
   }
   return new GoMap(entries);

@@ -15,7 +15,8 @@ function toBytes(text: string): ByteString {
 function fromJson(value: unknown, budget: Budget): GoValue {
   budget.spend(1);
   if (typeof value === 'string') return toBytes(value);
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new GoCallError('a number in the JSON is too large');
+  if (typeof value === 'number' && !Number.isFinite(value))
+    throw new GoCallError('the JSON contains a number that is too large');
   if (typeof value !== 'object' || value === null) return value as null | boolean | number;
   if (Array.isArray(value))
     return new GoList(

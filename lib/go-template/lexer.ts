@@ -102,7 +102,7 @@ class Lexer {
     const end = this.#source.indexOf('*/', start + 2);
     if (end < 0) return this.#fail('unclosed comment', start);
     this.#at = end + 2;
-    if (this.#closeLength() === 0) return this.#fail('"}}" must follow the end of a comment', start);
+    if (this.#closeLength() === 0) return this.#fail('expected "}}" immediately after the comment', start);
     this.#skipClose();
     return true;
   }
@@ -198,7 +198,7 @@ class Lexer {
       end += width;
     }
     if (end < source.length && !/[ \t\r\n.,|:()]/.test(source[end]!) && !source.startsWith('}}', end)) {
-      return this.#fail('unexpected character after a name', end);
+      return this.#fail('unexpected character after an identifier', end);
     }
     const length = end - this.#at;
     const word = source.slice(this.#at, end);

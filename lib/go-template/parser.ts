@@ -274,7 +274,7 @@ class Parser {
     if (commands.length === 0) this.#fail(`missing value for ${context}`);
     const constant = commands.findIndex((command, index) => index > 0 && CONSTANTS.has(command.operands[0].kind));
     if (constant > 0)
-      this.#fail(`part ${constant + 1} of the pipeline is not a function and cannot use the previous result`);
+      this.#fail(`part ${constant + 1} of the pipeline is not a function, so it cannot accept piped input`);
     return { kind: 'pipeline', at, variables, assigns, commands };
   }
 
@@ -334,7 +334,7 @@ class Parser {
     while (this.#peek().kind === 'field') names.push(this.#take().text.slice(1));
     if (term.kind === 'field') return { ...term, at, names: [...term.names, ...names] };
     if (term.kind === 'variable') return { ...term, at, names };
-    if (CONSTANTS.has(term.kind)) this.#fail('a constant has no fields');
+    if (CONSTANTS.has(term.kind)) this.#fail('cannot access a field of a constant');
     return { kind: 'chain', at, of: term, names };
   }
 

@@ -48,7 +48,7 @@ function replace(text: ByteString, old: ByteString, by: ByteString, count: bigin
 }
 
 function atoi(text: ByteString): bigint {
-  if (!/^[+-]?[0-9]+$/.test(text)) throw new GoCallError('the string is not an integer');
+  if (!/^[+-]?[0-9]+$/.test(text)) throw new GoCallError('cannot parse the string as an integer');
   const digits = text.replace(/^[+-]?0*(?=[0-9])/, '');
   const value = digits.length > 20 ? INT_MAX + 1n : BigInt(text.startsWith('-') ? `-${digits}` : digits);
   if (value < INT_MIN || value > INT_MAX) throw new GoCallError('the number does not fit in 64 bits');
@@ -57,7 +57,7 @@ function atoi(text: ByteString): bigint {
 
 function parseBool(text: ByteString): boolean {
   const value = parseGoBoolean(text);
-  if (value === undefined) throw new GoCallError('the string is not a boolean');
+  if (value === undefined) throw new GoCallError('cannot parse the string as a boolean');
   return value;
 }
 

@@ -54,7 +54,8 @@ function collectOutput(child: ChildProcess): () => string {
  * receives SIGTERM and then SIGKILL.
  */
 export function runCommand(command: Command, timeoutMs: number, signal?: AbortSignal): Promise<CommandResult> {
-  if (signal?.aborted) return Promise.resolve({ ok: false, outcome: 'canceled before it started', output: '' });
+  if (signal?.aborted)
+    return Promise.resolve({ ok: false, outcome: 'the command was canceled before it started', output: '' });
   const [program = '', ...args] = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
   return new Promise((resolve) => {
     let child: ChildProcess;

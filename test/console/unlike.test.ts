@@ -78,7 +78,7 @@ describe('services unlike the others', () => {
       'narrow: All 2 instances are in zone a',
       'single: Only one instance',
     ]);
-    expect(commonOf(sorted(services.value).alike)).toEqual(['at least 2 zones each', 'weight 10']);
+    expect(commonOf(sorted(services.value).alike)).toEqual(['each in at least 2 zones', 'weight 10']);
   });
 
   it('says nothing of what most services share', () => {

@@ -29,8 +29,8 @@ describe('a value', () => {
     [{ type: 'number', multipleOf: 0.1 }, '0.35', 'expected a multiple of 0.1'],
     [{ maximum: 10 }, '11', 'expected at most 10'],
     [{ maximum: 10 }, 'ten', 'expected a number'],
-    [{ minimum: 1, exclusiveMinimum: true }, '1', 'expected more than 1'],
-    [{ exclusiveMaximum: 1 }, '1', 'expected less than 1'],
+    [{ minimum: 1, exclusiveMinimum: true }, '1', 'expected a number greater than 1'],
+    [{ exclusiveMaximum: 1 }, '1', 'expected a number less than 1'],
     [{ type: 'boolean' }, 'Off', undefined],
     [{ type: 'boolean' }, 'nope', 'expected true or false'],
     [{ const: false }, 'yes', 'expected false'],
@@ -87,7 +87,7 @@ describe('a key', () => {
     ['hosts/2', 'db1', 'expected at most 2 items'],
     ['hosts/first', 'db1', 'expected a list instead of nested keys'],
     ['', 'the prefix itself', undefined],
-    ['db/'.repeat(101), '', 'the key has more than 100 levels'],
+    ['db/'.repeat(101), '', 'the key has more than 100 levels of nesting'],
   ])('%s = %j', (key, value, rule) => expect(check(schema, key, value)).toBe(rule));
 
   it('is not refused for a rule that depends on other keys', () => {

@@ -85,7 +85,9 @@ function Well({ file }: { file: RenderedFile }): JSX.Element {
     reloaded: reloadedAt === undefined ? '' : moment(reloadedAt),
   };
   const written =
-    writtenAt === undefined ? t('Never written on {host}.', times) : t('Last updated on {host} at {written}.', times);
+    writtenAt === undefined
+      ? t('This file has never been written on {host}.', times)
+      : t('Last updated on {host} at {written}.', times);
   return (
     <>
       <h1 class="title named">{nameOf(file)}</h1>

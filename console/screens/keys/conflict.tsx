@@ -36,9 +36,9 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
       <div class="sides">
         <div>
           <h3 class="cap">
-            {t('Their changes')} <span class="soft">{other === undefined ? '' : changeText(other)}</span>
+            {t('Changes on the server')} <span class="soft">{other === undefined ? '' : changeText(other)}</span>
           </h3>
-          <DiffView change={other} label={t('Their changes')} />
+          <DiffView change={other} label={t('Changes on the server')} />
         </div>
         <div>
           <h3 class="cap">

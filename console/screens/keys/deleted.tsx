@@ -39,8 +39,8 @@ export function DeletedKeys({ chosen }: { chosen: Bytes | undefined }): JSX.Elem
         {deleted === undefined
           ? t('Searching…')
           : byPeople.length === 0
-            ? t('No keys were deleted by users recently.')
-            : t('Deleted by users, newest first:')}
+            ? t('No recent deletions by users.')
+            : t('Keys deleted by users, newest first:')}
       </p>
       {[...byPeople, ...(all ? others : [])].slice(0, SHOWN_MAX).map((change) => (
         <a

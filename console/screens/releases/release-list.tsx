@@ -104,7 +104,8 @@ function describeRelease(
   const [, some, all] = /^(\d+) of (\d+)$/.exec(canary) ?? [];
   if (number === getCanaryRelease(state)) notes.push(t('in canary'));
   else if (number === state.record.release) notes.push(t('stable'));
-  else if (ended === 'back' && some && all) notes.push(t('aborted canary on {some} of {all} instances', { some, all }));
+  else if (ended === 'back' && some && all)
+    notes.push(t('canary aborted; ran on {some} of {all} instances', { some, all }));
   return notes.length === 0 ? '' : `(${notes.join(', ')})`;
 }
 

@@ -134,7 +134,9 @@ function Configuration({
                 ? t(
                     'The release records are damaged, so this page may be inaccurate. Publish a new release to repair them.',
                   )
-                : t('The release records are damaged, so this page may be inaccurate. Abort the canary first.')}
+                : t(
+                    'The release records are damaged, so this page may be inaccurate. Abort the canary before repairing them.',
+                  )}
             </span>
           </p>
         ) : null}

@@ -98,7 +98,7 @@ function How({
   );
   return (
     <fieldset class="how">
-      <legend class="soft">{t('An instance receives no new traffic until you resume it.')}</legend>
+      <legend class="soft">{t('Instances receive no new traffic until you resume them.')}</legend>
       {choice('draining', t('Drain: let in-flight requests finish'))}
       {choice('maintenance', t('Maintenance: mark as out of service for planned work'))}
     </fieldset>

@@ -214,11 +214,11 @@ function different(groups: readonly Group<string | number>[], all: number, texts
   return phrase(texts[0], { n: small!.instances.length, all, one: small!.value, other: large!.value });
 }
 
-/** What is true of all services that are alike, such as `at least 2 zones each` and `weight 10`. */
+/** What is true of all services that are alike, such as `each in at least 2 zones` and `weight 10`. */
 export function commonOf(alike: readonly Service[]): string[] {
   const found: string[] = [];
   const zones = Math.min(...alike.map((service) => traitsOf(service).zones ?? 0));
-  if (zones > 1) found.push(t('at least {n} zones each', { n: zones }));
+  if (zones > 1) found.push(t('each in at least {n} zones', { n: zones }));
   const weight = alike[0]?.instances[0]?.weight;
   const isCommon = alike.every(({ instances }) => instances.every((instance) => instance.weight === weight));
   if (weight !== undefined && isCommon) found.push(t('weight {n}', { n: weight }));

@@ -20,7 +20,7 @@ export const files: Readonly<Record<string, string>> = {
   'This file is no longer reported. Its renderer has stopped, or its template resource was removed.':
     '此文件已不再上报：渲染器已停止，或模板资源已被删除。',
   'Last updated on {host} at {written}.': '上次于 {written} 在 {host} 上更新。',
-  'Never written on {host}.': '从未写入 {host}。',
+  'This file has never been written on {host}.': '从未写入 {host}。',
   'Reloaded {program} at {reloaded}.': '已于 {reloaded} 重新加载 {program}。',
   'the application': '应用',
   'An update is pending.': '有待完成的更新。',

@@ -28,7 +28,7 @@ export const releases: Readonly<Record<string, string>> = {
     '*{who} 拒绝了版本 {release}*，该版本自 {time} 起灰度。',
   'The release records are damaged, so this page may be inaccurate. Publish a new release to repair them.':
     '发布记录已损坏，此页面可能不准确。发布新版本即可修复。',
-  'The release records are damaged, so this page may be inaccurate. Abort the canary first.':
+  'The release records are damaged, so this page may be inaccurate. Abort the canary before repairing them.':
     '发布记录已损坏，此页面可能不准确。请先停止灰度。',
   'The other instances stay on release {n}.': '其他实例仍使用版本 {n}。',
   'Release {release} (canary)': '版本 {release}（灰度）',
@@ -42,7 +42,7 @@ export const releases: Readonly<Record<string, string>> = {
     '检测到配置漂移：{keys}。当前值与稳定版本不一致。',
   'in canary': '灰度中',
   stable: '稳定版本',
-  'aborted canary on {some} of {all} instances': '曾在 {all} 个实例中的 {some} 个上灰度，已中止',
+  'canary aborted; ran on {some} of {all} instances': '曾在 {all} 个实例中的 {some} 个上灰度，已中止',
   'Release {n}': '版本 {n}',
   'Rollback to release {n}': '回滚至版本 {n}',
   'rollback to release {n}': '回滚至版本 {n}',
@@ -85,7 +85,7 @@ export const releases: Readonly<Record<string, string>> = {
   '{prefix} already has releases, and configurations cannot be nested.': '{prefix} 已有发布版本，配置不能嵌套。',
   'The values under {prefix} exceed {max}.': '{prefix} 的值超过了 {max}。',
   'The values total {size}; a release is limited to {max}.': '这些值共 {size}，而一次发布最多 {max}。',
-  'This changes {n} keys; a release is limited to {max}.': '这会更改 {n} 个键，而一次发布最多更改 {max} 个。',
+  'Cannot change {n} keys in one release (limit: {max}).': '这会更改 {n} 个键，而一次发布最多更改 {max} 个。',
   'Canary in progress for release {n}. Promote or abort it first.': '版本 {n} 正在灰度，请先全量发布或停止灰度。',
   'A canary requires a stable release. Publish one first.': '灰度发布需要稳定版本，请先发布一个版本。',
   'No instances are subscribed to {prefix}.': '没有实例订阅 {prefix}。',

@@ -12,7 +12,7 @@ import { isMisfit } from './verdict.ts';
 export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
   const names = schema.syntax.splitKey(byteStringToUtf8(name));
   if (names.length === 0) return undefined;
-  if (names.length > DEPTH_MAX) return `the key has more than ${DEPTH_MAX} levels`;
+  if (names.length > DEPTH_MAX) return `the key has more than ${DEPTH_MAX} levels of nesting`;
   const verdict = evaluate(schema, schema.root, new KeyPath(names, { name: names.at(-1)!, bytes }));
   if (!isMisfit(verdict)) return undefined;
   return verdict.path.length === 0 ? verdict.rule : `at ${verdict.path.join('.')}: ${verdict.rule}`;

@@ -8,8 +8,8 @@ export function numberRule(rules: Keywords, value: number): string | undefined {
   const { minimum, maximum, exclusiveMinimum, exclusiveMaximum, multipleOf } = rules;
   const above = exclusiveMinimum === true ? minimum : exclusiveMinimum;
   const below = exclusiveMaximum === true ? maximum : exclusiveMaximum;
-  if (typeof above === 'number' && value <= above) return `expected more than ${above}`;
-  if (typeof below === 'number' && value >= below) return `expected less than ${below}`;
+  if (typeof above === 'number' && value <= above) return `expected a number greater than ${above}`;
+  if (typeof below === 'number' && value >= below) return `expected a number less than ${below}`;
   if (minimum !== undefined && value < minimum) return `expected at least ${minimum}`;
   if (maximum !== undefined && value > maximum) return `expected at most ${maximum}`;
   if (multipleOf !== undefined && !isWhole(value / multipleOf)) return `expected a multiple of ${multipleOf}`;

@@ -164,7 +164,7 @@ class Exchange implements StreamEvents {
   }
 
   close(reason: CloseReason): void {
-    this.#body?.error(new Error('the request has already ended'));
+    this.#body?.error(new Error('the request stream is closed'));
     this.#body = undefined;
     if (reason.by !== 'complete') this.#abort.abort();
     this.drain();

@@ -127,7 +127,7 @@ export class HpackDecoder {
     for (let updates = 1; this.#at < this.#end && (this.#bytes[this.#at]! & 0xe0) === 0x20; updates++) {
       if (updates > SIZE_UPDATES_MAX) throw new HpackError('too many dynamic table size updates');
       const size = this.#integer(0x1f);
-      if (size > this.#tableBytesLimit) throw new HpackError('dynamic table size update above the announced limit');
+      if (size > this.#tableBytesLimit) throw new HpackError('dynamic table size update exceeds the advertised limit');
       if (size === this.#tableBytesMax) continue;
       this.#tableBytesMax = size;
       this.#generation++;
@@ -211,7 +211,7 @@ export class HpackDecoder {
     if (small < mask) return small;
     let value = mask;
     for (let shift = 0; shift <= 21; shift += 7) {
-      if (this.#at >= this.#end) throw new HpackError('the block ends inside an integer');
+      if (this.#at >= this.#end) throw new HpackError('truncated integer in header block');
       const byte = bytes[this.#at++]!;
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
@@ -221,12 +221,12 @@ export class HpackDecoder {
 
   /** Reads a string (RFC 7541 section 5.2). Sets #badText. */
   #text(isName: boolean): string {
-    if (this.#at >= this.#end) throw new HpackError('the block ends before a string');
+    if (this.#at >= this.#end) throw new HpackError('missing string in header block');
     const huffman = (this.#bytes[this.#at]! & 0x80) !== 0;
     const length = this.#integer(0x7f);
     const start = this.#at;
     const end = start + length;
-    if (end > this.#end) throw new HpackError('the block ends inside a string');
+    if (end > this.#end) throw new HpackError('truncated string in header block');
     this.#at = end;
     if (!huffman) return this.#checked(this.#bytes, start, end, isName);
     const room = Math.ceil((length * 8) / 5);

@@ -212,7 +212,7 @@ export class DockerEngine {
   async #list<T>(path: string, signal: AbortSignal): Promise<T[]> {
     const { body } = await this.#call(`${this.#root}/${path}`, signal, false);
     const list = parseJson(body);
-    if (!Array.isArray(list)) throw new EngineError(`unexpected response: ${path} is not a list`);
+    if (!Array.isArray(list)) throw new EngineError(`unexpected response from ${path}: expected a JSON array`);
     return list as T[];
   }
 
