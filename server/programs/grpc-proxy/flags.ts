@@ -107,7 +107,7 @@ export const proxyFlags = {
 export type ProxyFlags = FlagValues<typeof proxyFlags>;
 
 const WITHOUT_EFFECT = Object.entries(proxyFlags)
-  .filter(([, { help }]) => help.startsWith('accepted'))
+  .filter(([, { help }]) => help.startsWith('has no effect'))
   .map(([name]) => name);
 
 /** Throws UsageError. `ignored` lists the given flags that have no effect. */

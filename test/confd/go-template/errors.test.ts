@@ -12,7 +12,7 @@ const mistakes: readonly (readonly [string, string])[] = [
   ['{{"a}}', ':1:3: string without a closing "'],
   ['{{`a}}', 'unclosed raw string'],
   ['{{/* a }}', 'unclosed comment'],
-  ['{{/* a */ }}', '"}}" must follow the end of a comment'],
+  ['{{/* a */ }}', 'expected "}}" immediately after the comment'],
   ['{{(1}}', 'unclosed "("'],
   ['{{1)}}', 'unmatched ")"'],
   ['{{1a}}', 'invalid number'],
