@@ -20,6 +20,7 @@ const MEMBER_SETTINGS: readonly Setting[] = [
 
 // While thousands of templates load, V8 would let the heap grow to several times its live size.
 const RENDERER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 80]];
+const RENDERER_LOAD_MS = 1_000;
 
 /** The share of time in which the event loop works, from which the load is no longer calm. */
 const BUSY_SHARE = 0.7;
@@ -33,9 +34,11 @@ export function v8Flags(nodeArguments: readonly string[], isBusy: boolean, setti
     .map(([name, calm, busy = calm]) => (calm === false ? `--no-${name}` : `--${name}=${isBusy ? busy : calm}`));
 }
 
-/** To be called when the renderer's modules are loaded, because V8 rejects cached code once a flag has changed. */
+/** Takes effect once the renderer has loaded its modules, because V8 rejects cached code after a flag has changed. */
 export function tuneV8ForRenderer(): void {
-  for (const flag of v8Flags(process.execArgv, false, RENDERER_SETTINGS)) setFlagsFromString(flag);
+  setTimeout(() => {
+    for (const flag of v8Flags(process.execArgv, false, RENDERER_SETTINGS)) setFlagsFromString(flag);
+  }, RENDERER_LOAD_MS).unref();
 }
 
 /** To be called when the member has started, because V8 refuses cached code once a flag has changed. */
