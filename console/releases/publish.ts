@@ -48,15 +48,16 @@ export function rollBack(
   });
 }
 
-export function promoteCanary(configuration: Configuration, { number, record }: Release): Promise<void> {
+export function promoteCanary(
+  configuration: Configuration,
+  { number, record }: Release,
+  force: boolean,
+): Promise<void> {
   return submit(record.message, () => {
     assertCanary(configuration, number);
-    const { changes, conflicts } = planChanges(configuration, record);
-    if (conflicts.length === 0) return preparePromotion(configuration, record, changes);
-    const keys = conflicts.map(({ key }) => shown(key)).join(', ');
-    throw preconditionFailed(
-      t('Drift in {keys} conflicts with this release. Abort the canary and publish again.', { keys }),
-    );
+    const { changes, conflicts } = planChanges(configuration, record, { force });
+    if (conflicts.length > 0) throw concurrentChange();
+    return preparePromotion(configuration, record, changes);
   });
 }
 

@@ -87,7 +87,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await open('releases');
     await title('Release 2 is stable, running on 3/3 instances.');
     const said = await rosterctl(['--endpoints', store.endpoint, 'history', PREFIX]);
-    expect(said.stdout).toMatch(/\* 2 .* ann\S* +everyone +More load/);
+    expect(said.stdout).toMatch(/\* 2 .* ann \(unverified\) +all +More load/);
   });
 
   it('tries a release on one program first, then gives it to everyone', async () => {
@@ -97,8 +97,10 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await title(/^Release 3 has been in canary since .*, running on 1\/1 canary instances\.$/);
     expect(poolsOf()).toEqual([20, 30, 20]);
     expect(await client.get(`${PREFIX}pool`)).toBe('20');
+    await client.put(`${PREFIX}pool`, '25');
     await button('Promote…').click();
-    await dialog().getByText('pool').waitFor();
+    await dialog().getByText('pool', { exact: true }).waitFor();
+    await dialog().getByLabel('Also overwrite drifted keys: pool').check();
     await dialog().getByRole('button', { name: 'Promote', exact: true }).click();
     await title('Release 3 is stable, running on 3/3 instances.');
     expect(poolsOf()).toEqual([30, 30, 30]);

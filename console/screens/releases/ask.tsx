@@ -56,7 +56,7 @@ function runAction(action: Action, form: FormData): Promise<void> {
     case 'abort':
       return abortCanary(configuration, action.release, action.record);
     case 'promote':
-      return promoteCanary(configuration, action.target);
+      return promoteCanary(configuration, action.target, form.get('force') === 'on');
     case 'rollback':
       return rollBack(configuration, action.target, textIn(form, 'why'), form.get('force') === 'on');
   }
@@ -114,7 +114,7 @@ function Preview({ action }: { action: Action }): JSX.Element {
   }
   const { record } = action.target;
   const plan = planChanges(configuration, record);
-  const force = action.kind === 'rollback' && plan.conflicts.length > 0;
+  const force = plan.conflicts.length > 0;
   const keys = planChanges(configuration, record, { force }).changes.map(({ key }) => key);
   const reverted = keys.filter((key) => !plan.changes.some((change) => change.key === key));
   return (

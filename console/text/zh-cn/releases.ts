@@ -29,7 +29,7 @@ export const releases: Readonly<Record<string, string>> = {
   'The release records are damaged, so this page may be inaccurate. Publish a new release to repair them.':
     '发布记录已损坏，此页面可能不准确。发布新版本即可修复。',
   'The release records are damaged, so this page may be inaccurate. Abort the canary before repairing them.':
-    '发布记录已损坏，此页面可能不准确。请先停止灰度。',
+    '发布记录已损坏，此页面可能不准确。请先中止灰度。',
   'The other instances stay on release {n}.': '其他实例仍使用版本 {n}。',
   'Release {release} (canary)': '版本 {release}（灰度）',
   'Release {release} (stable)': '版本 {release}（稳定）',
@@ -71,8 +71,8 @@ export const releases: Readonly<Record<string, string>> = {
   'Key only (no release)': '仅保存键（不发布）',
   'Promote…': '全量发布…',
   Promote: '全量发布',
-  'Abort canary…': '停止灰度…',
-  'Abort canary': '停止灰度',
+  'Abort canary…': '中止灰度…',
+  'Abort canary': '中止灰度',
   'Promote release {n} to all instances?': '将版本 {n} 全量发布到所有实例？',
   'Abort the canary of release {n}?': '停止版本 {n} 的灰度？',
   'All instances will run release {n}.': '所有实例将运行版本 {n}。',
@@ -86,13 +86,11 @@ export const releases: Readonly<Record<string, string>> = {
   'The values under {prefix} exceed {max}.': '{prefix} 的值超过了 {max}。',
   'The values total {size}; a release is limited to {max}.': '这些值共 {size}，而一次发布最多 {max}。',
   'Cannot change {n} keys in one release (limit: {max}).': '这会更改 {n} 个键，而一次发布最多更改 {max} 个。',
-  'Canary in progress for release {n}. Promote or abort it first.': '版本 {n} 正在灰度，请先全量发布或停止灰度。',
+  'Canary in progress for release {n}. Promote or abort it first.': '版本 {n} 正在灰度，请先全量发布或中止灰度。',
   'A canary requires a stable release. Publish one first.': '灰度发布需要稳定版本，请先发布一个版本。',
   'No instances are subscribed to {prefix}.': '没有实例订阅 {prefix}。',
   'No instances match {label}.': '没有实例匹配 {label}。',
   'Release {n} is missing or damaged.': '版本 {n} 不存在或已损坏。',
   'The configuration has changed. Review it and try again.': '配置已变更，请检查后重试。',
-  'Drift in {keys} conflicts with this release. Abort the canary and publish again.':
-    '{keys} 的配置漂移与此版本冲突。请停止灰度并重新发布。',
   'release {n}': '版本 {n}',
 };
