@@ -42,33 +42,33 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Rendered files on {{ $labels.instance }} still use {{ $value }} keys that are missing from the store"
+          summary: "Rendered files on {{ $labels.instance }} still use keys that are missing from the store (count: {{ $value }})"
           description: The store was restored or rebuilt. Write the keys again, or restart the renderer to drop them.
       - alert: RosterServiceFailing
         expr: roster_registrator_services{state="failing"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} instances on {{ $labels.instance }} are failing their health checks"
-          description: Unhealthy instances are not registered. Run `roster registrator explain` to see a container's health checks.
+          summary: "Instances on {{ $labels.instance }} are failing their health checks (count: {{ $value }})"
+          description: Unhealthy instances are not registered. Run `rosterctl failing` to see the output of their checks.
       - alert: RosterServicesHeld
         expr: roster_registrator_services_held > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} instances on {{ $labels.instance }} are unhealthy but still registered"
+          summary: "Instances on {{ $labels.instance }} are unhealthy but still registered (count: {{ $value }})"
           description: More instances are failing than --max-withdrawn allows the agent to deregister. Look for a shared cause, such as a common dependency.
       - alert: RosterFileFailed
         expr: roster_confd_targets{state="failed"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} files on {{ $labels.instance }} cannot be rendered"
-          description: The previous versions are still active. Run `roster confd status` to see the errors.
+          summary: "Files on {{ $labels.instance }} cannot be rendered (count: {{ $value }})"
+          description: The previous versions are still active. Run `roster confd status --listen {{ $labels.instance }}` to see the errors.
       - alert: RosterReloadPending
         expr: roster_confd_targets{state="reload_pending"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} files on {{ $labels.instance }} were updated, but the service has not reloaded them"
-          description: The reload is failing and the renderer is retrying it. Run `roster confd status` to see the error.
+          summary: "Files on {{ $labels.instance }} were updated, but the service has not reloaded them (count: {{ $value }})"
+          description: The reload is failing and the renderer is retrying it. Run `roster confd status --listen {{ $labels.instance }}` to see the error.
