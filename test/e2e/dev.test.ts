@@ -51,7 +51,7 @@ it('roster dev suggests commands that work in the order given, and cleans up at 
       .toMatchObject({ state: 'ok', dest: file, output: expect.stringContaining('# web-2') })
       .finally(() => client.close());
 
-    const [alias, ...commands] = [...output().matchAll(/^ {5}(\S.*)$/gm)].map(([, command]) => command!);
+    const [alias, ...commands] = [...output().matchAll(/^ {5}((?=\S)(?:.*\\\n)*.*)$/gm)].map(([, command]) => command!);
     expect(alias).toMatch(/^alias rosterctl=/);
     const runNext = (): string => {
       const command = commands.shift();

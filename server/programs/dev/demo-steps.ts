@@ -32,12 +32,12 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     ],
     [
       `Release a new greeting as a canary. Only ${first.name} receives it.`,
-      `rosterctl config publish ${CONFIGURATION} greeting=ahoy -m "New greeting" --canary instance=${first.name}`,
+      `rosterctl config publish ${CONFIGURATION} greeting=ahoy -m "New greeting" \\\n       --canary instance=${first.name}`,
       callBoth,
     ],
     ['Promote the canary to all instances.', `rosterctl config publish ${CONFIGURATION}@2`, callBoth],
     [
-      `Stop ${first.name}. Its health check fails, and Roster removes it from the nginx upstream.`,
+      `Stop ${first.name}. Roster detects the failure and updates the nginx upstream.`,
       `kill ${first.pid}`,
       `cat ${quote(upstreams)}`,
     ],

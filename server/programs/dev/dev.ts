@@ -122,9 +122,9 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
       log: silentLogger,
       publisher,
       hooks: {
-        onRender({ dest, revision }) {
+        onRender({ dest }) {
           if (dest !== workspace.upstreams) return;
-          void show(tell, say, dest, revision).then(rendered);
+          void show(tell, say, dest).then(rendered);
         },
         onFailure: ({ stage, message }) => tell(`${stage} failed  ${message}`),
       },
@@ -160,8 +160,8 @@ function stopped(signal: AbortSignal): Promise<undefined> {
 }
 
 function introduce(say: Say, url: string, workspace: Workspace): void {
-  say(`Roster demo: a store, agents and renderers in one process. The web service has two
-real instances; services tagged "sample" and their hosts are simulated.
+  say(`Roster demo: a store, agents and renderers in one process. The web service has
+two real instances; services tagged "sample" and their hosts are simulated.
 Press Ctrl-C to stop the demo and remove its files.
 
   console     ${url}/console/
@@ -182,10 +182,10 @@ function describe({ kind, service }: ServiceChange): string {
   return `instance ${health.padEnd(9)}  ${name}/${id} at ${formatEndpoint(service)}${tagList}`;
 }
 
-async function show(tell: Say, say: Say, dest: string, revision: number): Promise<void> {
+async function show(tell: Say, say: Say, dest: string): Promise<void> {
   // The next change may have replaced or removed the file already; it prints its own message.
   const text = await readFile(dest, 'utf8').catch(() => '');
-  tell(`file rendered       ${dest} at revision ${revision}`);
+  tell(`file rendered       ${dest}`);
   say(text.trimEnd().replace(/^/gm, '          | '));
 }
 
