@@ -118,7 +118,7 @@ function releases(examined: readonly Examined[]): Note[] {
     { severity: 'note', text: `the cluster is running Roster ${running.join(' and ')}${used}`, remedy: '' },
     {
       severity: 'note',
-      text: `you can downgrade to ${oldest} one member at a time and keep your data`,
+      text: `after the upgrade, you can downgrade to ${oldest} one member at a time and keep your data`,
       remedy: `If every member has already been upgraded, first run rosterctl downgrade enable ${oldest}.`,
     },
   ];

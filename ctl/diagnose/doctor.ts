@@ -10,6 +10,7 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { CommandError, type Context } from '../context.ts';
 import { getDate, getText } from '../http.ts';
 import { unsupported } from '../output/print.ts';
+import { wrapped } from '../past/history-table.ts';
 import { beforeUpgrade, type Note } from './before-upgrade.ts';
 import { type Examination, type Examined, findings } from './findings.ts';
 import { isRoster, readProblems, readReserves } from './problems.ts';
@@ -134,7 +135,10 @@ function tell(context: Context, found: readonly Note[], reached: number, members
   for (const { severity, text, remedy } of found.toSorted(
     (a, b) => order.indexOf(a.severity) - order.indexOf(b.severity),
   )) {
-    context.print(`${LABELS[severity]}: ${text}. ${remedy}`.trimEnd());
+    const finding = `${LABELS[severity]}: ${text}. ${remedy}`.trimEnd();
+    // In a pipe, each finding stays on one line for grep.
+    const { columns } = context.io.stdout as { columns?: number };
+    context.print(columns ? wrapped(finding, columns - 2).join('\n  ') : finding);
   }
   if (found.every(({ severity }) => severity === 'note')) {
     context.print(`${reached}/${Math.max(members, reached)} members healthy`);

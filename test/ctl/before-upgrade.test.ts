@@ -50,7 +50,7 @@ describe('doctor --before-upgrade', () => {
     expect(judged(3)).toEqual([
       'note: the last snapshot was saved 2 h ago',
       'note: the cluster is running Roster 0.2.0 with the 0.2.0 feature set',
-      'note: you can downgrade to 0.2.0 one member at a time and keep your data',
+      'note: after the upgrade, you can downgrade to 0.2.0 one member at a time and keep your data',
     ]);
   });
 
@@ -99,7 +99,7 @@ describe('doctor --before-upgrade', () => {
   it('names the oldest release as the way back, and leaves that of etcd to etcd', () => {
     const old = status(3, { roster: undefined as never });
     const mixed = judged(3, { release: 'Roster 0.1.0', status: old });
-    expect(mixed).toContain('note: you can downgrade to 0.1.0 one member at a time and keep your data');
+    expect(mixed).toContain('note: after the upgrade, you can downgrade to 0.1.0 one member at a time and keep your data');
     const etcd = examined(1, { release: undefined, status: old });
     expect(beforeUpgrade({ members: members(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text).toContain('etcd');
   });
