@@ -112,5 +112,5 @@ async function rosterctlPage() {
     const title = usage.replace(/^Usage: /, '').replaceAll('-', '\\-');
     return [`.SS "${title.replaceAll('"', '\\(dq')}"`, ...bodyOf(rest.join('\n'), '.PP\n')];
   });
-  return `${head}.SH COMMANDS\n${sections.join('\n')}\n.SH SEE ALSO\n\\fBroster\\fR(1)\n`;
+  return `${head}.SH COMMAND REFERENCE\n${sections.join('\n')}\n.SH SEE ALSO\n\\fBroster\\fR(1)\n`;
 }
