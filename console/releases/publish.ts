@@ -12,7 +12,6 @@ import {
 import type { Configuration } from '../../model/releases/reader.ts';
 import type { Release, ReleaseRecord } from '../../model/releases/release.ts';
 import { type CanaryState, getNextRelease } from '../../model/releases/state.ts';
-import { shown } from '../store/bytes.ts';
 import { ConsoleStore } from '../store/model-store.ts';
 import { ownName } from '../store/own-name.ts';
 import { session } from '../store/session.ts';
