@@ -74,7 +74,7 @@ describe('openDataDir', () => {
       await expect(openDataDir(path)).rejects.toThrow(message);
       expect(fs.readdirSync(path, { recursive: true })).toEqual(before);
     };
-    await refused(() => fs.writeFileSync(join(path, 'notes.txt'), ''), 'is not empty (notes.txt)');
+    await refused(() => fs.writeFileSync(join(path, 'notes.txt'), ''), 'is not empty (found notes.txt)');
     await refused(() => fs.mkdirSync(join(path, 'member', 'snap'), { recursive: true }), 'is an etcd data directory');
     await refused(() => {
       fs.mkdirSync(join(path, 'member', 'wal'), { recursive: true });
