@@ -99,7 +99,9 @@ describe('doctor --before-upgrade', () => {
   it('names the oldest release as the way back, and leaves that of etcd to etcd', () => {
     const old = status(3, { roster: undefined as never });
     const mixed = judged(3, { release: 'Roster 0.1.0', status: old });
-    expect(mixed).toContain('note: after the upgrade, you can downgrade to 0.1.0 one member at a time and keep your data');
+    expect(mixed).toContain(
+      'note: after the upgrade, you can downgrade to 0.1.0 one member at a time and keep your data',
+    );
     const etcd = examined(1, { release: undefined, status: old });
     expect(beforeUpgrade({ members: members(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text).toContain('etcd');
   });
