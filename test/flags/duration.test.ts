@@ -48,8 +48,10 @@ it('sleeps for a duration beyond the limit of setTimeout', async () => {
   const ms = parseDuration('30d')!;
   const woke = vi.fn();
   void sleep(ms).then(woke);
-  await vi.advanceTimersByTimeAsync(ms - 1);
+  vi.advanceTimersByTime(ms - 1);
+  await Promise.resolve();
   expect(woke).not.toHaveBeenCalled();
-  await vi.advanceTimersByTimeAsync(1);
+  vi.advanceTimersByTime(1);
+  await Promise.resolve();
   expect(woke).toHaveBeenCalled();
 });

@@ -9,6 +9,7 @@ import { HEARTBEAT_INTERVAL_MS, Watch } from '../../client/watch/watch.ts';
 import { rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { KeyValue, WatchResponse } from '../../core/wire/messages.ts';
+import { advanceTime } from '../support/advance-time.ts';
 import { runs } from '../support/tier.ts';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -99,7 +100,7 @@ it('reports the same freshness whether or not idle ranges are confirmed together
           else if (action === 'write' || action === 'backlog') reader.deliver(watch, action === 'backlog');
           else reader.setStore(action);
         }
-        await vi.advanceTimersByTimeAsync(waitMs);
+        await advanceTime(waitMs);
         const { freshness } = single.tracker;
         expect(grouped.tracker.freshness).toEqual(freshness);
         expect(grouped.reports.at(-1)).toBe(single.reports.at(-1));
@@ -115,10 +116,10 @@ it('reports the same freshness whether or not idle ranges are confirmed together
 
 it('visits only the ranges that have changed', async () => {
   const reader = startReader(100, true);
-  await vi.advanceTimersByTimeAsync(HEARTBEAT_INTERVAL_MS + 1);
+  await advanceTime(HEARTBEAT_INTERVAL_MS + 1);
   const confirm = vi.spyOn(Watch.prototype, 'confirm');
   reader.deliver(reader.watches[7]!, false);
-  await vi.advanceTimersByTimeAsync(10 * HEARTBEAT_INTERVAL_MS);
+  await advanceTime(10 * HEARTBEAT_INTERVAL_MS);
   expect(confirm).toHaveBeenCalledOnce();
   expect(confirm.mock.contexts[0]).toBe(reader.watches[7]);
   expect(reader.tracker.freshness.state).toBe('current');

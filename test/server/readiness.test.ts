@@ -1,5 +1,5 @@
 import pino from 'pino';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { type RosterError, rosterError } from '../../core/errors.ts';
 import { confStateOf } from '../../core/raft/conf-change.ts';
 import { type ReadinessOptions, whenReady } from '../../server/member/start/readiness.ts';
@@ -57,7 +57,10 @@ describe('whenReady()', () => {
 
   it('stops waiting after a long time without a leader, and logs that', async () => {
     const { options, reads, published, joined, log } = rig({});
-    await whenReady(options, NEVER);
+    const stop = new AbortController();
+    // The member keeps trying to join in the background.
+    onTestFinished(() => stop.abort());
+    await whenReady(options, stop.signal);
     expect(reads, 'a request that waits would hold up a stop').toEqual([]);
     expect({ published: published(), joined: joined() }).toEqual({ published: 0, joined: false });
     expect(log()).toContain('no leader: serving clients anyway');

@@ -10,6 +10,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { CHANGES_MAX, Changes } from '../../../registrator/consul/kv/changes.ts';
 import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/consul/kv/watchdog.ts';
 import { WAITING_MAX, Waits } from '../../../registrator/consul/waits.ts';
+import { advanceTime } from '../../support/advance-time.ts';
 
 it('returns at once for changes that are no longer remembered', async () => {
   const revisions = 2 * CHANGES_MAX + 1;
@@ -72,14 +73,14 @@ describe('a waiting query', () => {
 
   it('outlasts a leader election, and then returns to the idle heartbeat', async () => {
     const { store, query } = setUp();
-    await vi.advanceTimersByTimeAsync(10_900);
+    await advanceTime(10_900);
     store.error = rosterError('NoLeader');
-    await vi.advanceTimersByTimeAsync(4_000);
+    await advanceTime(4_000);
     store.error = undefined;
-    await vi.advanceTimersByTimeAsync(45_100 + CONFIRM_INTERVAL_MS);
+    await advanceTime(45_100 + CONFIRM_INTERVAL_MS);
     expect(query.outcome).toBeUndefined();
     store.heartbeats = 0;
-    await vi.advanceTimersByTimeAsync(600_000);
+    await advanceTime(600_000);
     expect(store.heartbeats).toBe(600_000 / HEARTBEAT_INTERVAL_MS);
   });
 
@@ -89,23 +90,23 @@ describe('a waiting query', () => {
     ['the store rejects the agent', rosterError('AuthFailed'), false],
   ])('fails in time if %s', async (_, error, isCutOff) => {
     const { store, query, changes } = setUp();
-    await vi.advanceTimersByTimeAsync(10_000);
+    await advanceTime(10_000);
     store.error = error;
-    await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX);
+    await advanceTime(UNCONFIRMED_MS_MAX);
     expect(query.outcome).toMatchObject({ status: 500, message: 'No cluster leader' });
     expect(changes.isCutOff).toBe(isCutOff);
   });
 
   it('leaves the agent cut off until the quorum is back', async () => {
     const { store, changes } = setUp();
-    await vi.advanceTimersByTimeAsync(10_000);
+    await advanceTime(10_000);
     store.error = rosterError('NoLeader');
-    await vi.advanceTimersByTimeAsync(UNCONFIRMED_MS_MAX - 2 * CONFIRM_INTERVAL_MS);
+    await advanceTime(UNCONFIRMED_MS_MAX - 2 * CONFIRM_INTERVAL_MS);
     expect(changes.isCutOff).toBe(false);
-    await vi.advanceTimersByTimeAsync(600_000);
+    await advanceTime(600_000);
     expect(changes.isCutOff).toBe(true);
     store.error = undefined;
-    await vi.advanceTimersByTimeAsync(CONFIRM_INTERVAL_MS);
+    await advanceTime(CONFIRM_INTERVAL_MS);
     expect(changes.isCutOff).toBe(false);
   });
 });
