@@ -76,7 +76,7 @@ function formatLines(configuration: Configuration, subscribers: readonly Subscri
     const due = subscribers.filter((subscriber) => subscriber.due === release);
     const running = due.filter(({ runs }) => runs === release);
     const count =
-      due.length === 0 ? 'no instances report this release' : `running on ${running.length}/${due.length} instances`;
+      due.length === 0 ? 'no instances report this release' : `running on ${running.length} of ${due.length} instances`;
     return [
       `Release ${release}${release === canary ? ' (canary)' : ''}: ${count}.`,
       ...due.filter((subscriber) => !isInSync(subscriber)).map(formatOutOfSync),

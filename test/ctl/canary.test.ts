@@ -86,7 +86,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     await expect
       .poll(async () => (await run('config', 'status', P)).stdout, { timeout: 60_000 })
       .toMatch(
-        /^Release 1: running on 7\/7 instances\.\nRelease 2 \(canary\): running on 0\/1 instances\.\n {2}web-7 is running release 1 because it rejected release 2: .*pool/,
+        /^Release 1: running on 7 of 7 instances\.\nRelease 2 \(canary\): running on 0 of 1 instances\.\n {2}web-7 is running release 1 because it rejected release 2: .*pool/,
       );
     expect(pools()['web-7']).toBe(10);
     expect((await publish(`${P}@1`)).stdout).toBe(

@@ -17,7 +17,7 @@ it('the page on releases shows the actual output of its commands', async () => {
     await followPage('docs/releases.md', {
       endpoint: store.endpoint,
       steps: {
-        'rosterctl config publish /config/web/ port=9090': { after: until('^Release 2: running on 3/3') },
+        'rosterctl config publish /config/web/ port=9090': { after: until('^Release 2: running on 3 of 3') },
         'rosterctl config publish /config/web/ pool=50': { after: until('rejected release 3') },
         'rosterctl history': {
           prints:
