@@ -3,6 +3,7 @@
 import { PROGRAMS_PREFIX } from './releases/report.ts';
 import { PUBLISHED_PREFIX } from './renderer-report.ts';
 import { FAILURES_PREFIX } from './services/failure.ts';
+import { HOLDS_PREFIX } from './services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from './services/override.ts';
 import { READS_PREFIX } from './services/reads.ts';
 
@@ -10,7 +11,13 @@ import { READS_PREFIX } from './services/reads.ts';
  * Templates never see these keys: what a file causes would change the file again. Lists of changes leave them out unless
  * asked for. What operators decide (override.ts) is none of them.
  */
-export const REPORT_PREFIXES = [FAILURES_PREFIX, PROGRAMS_PREFIX, PUBLISHED_PREFIX, READS_PREFIX] as const;
+export const REPORT_PREFIXES = [
+  FAILURES_PREFIX,
+  HOLDS_PREFIX,
+  PROGRAMS_PREFIX,
+  PUBLISHED_PREFIX,
+  READS_PREFIX,
+] as const;
 
 export function isReport(key: string): boolean {
   return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));

@@ -3,6 +3,7 @@
  * flags, processes and signals.
  */
 
+import type { MarkerClient } from '../client/discovery/marker-writer.ts';
 import { engineAddress } from '../lib/host/docker/engine.ts';
 import { type Logger, silentLogger } from '../lib/host/log.ts';
 import type { Pem } from '../lib/host/pem.ts';
@@ -45,11 +46,13 @@ export const AGENT_DEFAULTS = {
 
 /**
  * What happens to the keys when the agent stops. `release` removes them, `keep` leaves them until their TTL is over,
- * and `drain` shows the services as draining for `ms` milliseconds before it removes them.
+ * and `drain` shows the services as draining for `ms` milliseconds before it removes them. `restart` is like `keep`,
+ * but readers may still hold the services if the next agent starts too late.
  */
 export type StopPolicy =
   | { readonly kind: 'release' }
   | { readonly kind: 'keep' }
+  | { readonly kind: 'restart' }
   | { readonly kind: 'drain'; readonly ms: number };
 
 export interface AgentOptions {
@@ -100,6 +103,8 @@ export interface AgentOptions {
    * Remove keys without a lease that gliderlabs/registrator wrote for this host name; default: true if `docker` is set.
    */
   sweepUnleased?: boolean;
+  /** Identifies the hold markers of this agent across restarts; default: `hostname`. */
+  markerWriter?: string;
   /** Called when a service went up, moved or went down, after the store has acknowledged the change. */
   onChange?: (change: ServiceChange) => void;
   /** Whether {@link RunningAgent.override} will be called. The first write waits for that, too. */
@@ -140,9 +145,11 @@ export interface RunningAgent {
 
 /**
  * The client of an etcd v3 store, or another registry. The caller closes it after the agent. With `records`, the registry
- * also gets the reasons of failures (`model/`), as a store always does.
+ * also gets the reasons of failures (`model/`), as a store always does. Hold markers are written through `markers`.
  */
-export type AgentStore = { readonly client: StoreClient } | { readonly registry: Registry; readonly records?: boolean };
+export type AgentStore =
+  | { readonly client: StoreClient & MarkerClient }
+  | { readonly registry: Registry; readonly records?: boolean; readonly markers?: MarkerClient | undefined };
 
 /**
  * Starts an agent. Resolves as soon as it runs. It retries for as long as the store or the engine is unavailable.
@@ -157,6 +164,7 @@ export async function startAgent(
   const ttlSeconds = options.ttlSeconds ?? AGENT_DEFAULTS.ttlSeconds;
   const onFault = faultReporter(log);
   const withRecords = 'registry' in parts ? parts.records : true;
+  const markerClient = 'registry' in parts ? parts.markers : parts.client;
   let known = false;
   let onChange = (): void => {};
   const gathered = gatherServices(options, log, () => onChange());
@@ -174,10 +182,11 @@ export async function startAgent(
     {
       registry: 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client),
       log,
-      desired: () => entriesOf(state.services().values(), layouts, onFault),
+      desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
       complete: () => known && state.complete,
       onChange: options.onChange,
       records: withRecords ? new Reports(options.hostname, () => state.services().values(), log) : undefined,
+      markers: markerClient && { client: markerClient, writer: options.markerWriter ?? options.hostname },
     },
   );
   onChange = () => reconciler.trigger();
@@ -215,7 +224,7 @@ export async function startAgent(
         await sleep(policy.ms, hurry);
       }
       // Remove the keys first, because a source that closes slowly must not keep dead services registered.
-      await reconciler.close(policy.kind === 'keep');
+      await reconciler.close(policy.kind === 'drain' ? 'release' : policy.kind);
       await gathered.close();
     },
   };

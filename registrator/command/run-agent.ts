@@ -15,7 +15,10 @@ import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../metadata/naming.ts';
 import { readOverrides, watchOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
+import type { Service } from '../service.ts';
 import { entriesOf, faultReporter } from '../write/entries.ts';
+import type { Layout } from '../write/layouts.ts';
+import { withPermittedLayouts } from '../write/permitted-layouts.ts';
 import { refusalText } from '../write/refusal.ts';
 import { type ApiFlags, addApiFlags, sourcesOfApi } from './api-flags.ts';
 import { type CliContext, makeLog, UsageError } from './context.ts';
@@ -192,18 +195,23 @@ async function preview(
 ): Promise<number> {
   const { layouts = [], hostname, docker } = options;
   const gathered = gatherServices(options, log, () => {});
-  let entries: ReturnType<typeof entriesOf>;
+  let services: readonly Service[];
   try {
     await Promise.race([gathered.ready, aborted(signal)]);
     signal.throwIfAborted();
     if (flags.overrides && client !== undefined) gathered.state.override(await readOverrides(client, log));
-    entries = entriesOf(gathered.state.services().values(), layouts, faultReporter(log));
+    services = [...gathered.state.services().values()];
   } finally {
     await gathered.close();
   }
+  const onFault = faultReporter(log);
+  const compare = (permitted: readonly Layout[]): Promise<string[]> => {
+    const settings = { layouts: permitted, hostname, sweepUnleased: docker !== undefined };
+    return previewWrites(entriesOf(services, permitted, onFault), settings, registry, log);
+  };
   let lines: readonly string[];
   try {
-    lines = await previewWrites(entries, { layouts, hostname, sweepUnleased: docker !== undefined }, registry, log);
+    lines = await withPermittedLayouts(layouts, compare);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     return failed(refusalText(error), context);
@@ -233,7 +241,9 @@ async function follow(
   const overridden = client !== undefined;
   const { registry } = store;
   const records = store.client !== undefined;
-  const agent = await startAgent({ ...options, sources, overridden }, { registry, records, log });
+  // Services registered with --once are meant to expire.
+  const markers = flags.once ? undefined : store.client;
+  const agent = await startAgent({ ...options, sources, overridden }, { registry, records, markers, log });
   const overrides = client && watchOverrides(client, agent, log);
   const parts = { agent, api, store: store.client, connect: store.connect, overrides, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {

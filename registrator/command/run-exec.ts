@@ -111,6 +111,7 @@ export async function runWrapped(
     return await runExec(options, {
       registry: store.registry,
       records: store.client !== undefined,
+      markers: store.client,
       log,
       signals: context.signals ?? process,
       ...(context.stdio === undefined ? {} : { stdio: context.stdio }),

@@ -5,7 +5,7 @@ import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../address/rules.ts';
 import type { AgentOptions } from '../agent.ts';
 import { splitList } from '../metadata/settings.ts';
-import { LAYOUT_NAMES, type Layout, parseLayout } from '../write/layouts.ts';
+import { defaultLayouts, LAYOUT_NAMES, type Layout, parseLayout } from '../write/layouts.ts';
 import { type LogFlags, UsageError } from './context.ts';
 import { nodeId } from './node-id.ts';
 import { each, hostPart, ipAddress, readWith, wholeNumber } from './values.ts';
@@ -17,7 +17,7 @@ export interface ServiceFlags extends LogFlags {
   address?: AddressRule[];
   allowLoopback?: boolean;
   tags?: string[];
-  prefix: string;
+  prefix?: string;
   layout?: string[];
   ttl: number;
 }
@@ -30,7 +30,10 @@ export function addServiceFlags(command: Command): Command {
       'node ID, used as the first part of default service IDs (default: the hostname)',
       hostPart,
     )
-    .option('--state-dir <dir>', 'directory in which to persist the node ID and API registrations')
+    .option(
+      '--state-dir <dir>',
+      'directory in which to persist the node ID, API registrations, health state and catalog',
+    )
     .option(
       '--ip <address>',
       'IP address to register (default: the address of the interface with the default route)',
@@ -47,12 +50,11 @@ export function addServiceFlags(command: Command): Command {
     .optionsGroup('Keys:')
     .option(
       '--prefix <prefix>',
-      'key prefix for the address layout (<prefix>/<name>/<id> = ip:port)',
-      DEFAULT_PREFIXES.address,
+      `key prefix for the address layout, <prefix>/<name>/<id> = ip:port (default: ${DEFAULT_PREFIXES.address})`,
     )
     .option(
       '--layout <layout[:place]>',
-      `key and value format: ${LAYOUT_NAMES.join(', ')}; repeatable`,
+      `key and value format: ${LAYOUT_NAMES.join(', ')}; repeatable (default: address and json, or only address with --prefix)`,
       each(checkedLayout),
     )
     .option(
@@ -95,7 +97,9 @@ function addressRules({ address = [], ip }: ServiceFlags, internal: boolean): Ad
   return [...address, ...(internal ? [{ kind: 'container' } as const] : []), host];
 }
 
-function layoutsOf({ layout = ['address'], prefix }: ServiceFlags): Layout[] {
+function layoutsOf(flags: ServiceFlags): Layout[] {
+  if (flags.layout === undefined && flags.prefix === undefined) return defaultLayouts();
+  const { layout = ['address'], prefix = DEFAULT_PREFIXES.address } = flags;
   const layouts = layout.map((text) => parseLayout(text === 'address' ? `address:${prefix || '/'}` : text));
   const roots = layouts.map(({ root }) => root);
   const twice = roots.find((root, at) => roots.indexOf(root) !== at);

@@ -14,6 +14,7 @@ import { Refusal } from '../api/refusal.ts';
 import type { Catalog } from '../catalog/catalog.ts';
 import type { Service } from '../service.ts';
 import type { Layout } from '../write/layouts.ts';
+import { withPermittedLayouts } from '../write/permitted-layouts.ts';
 import type { Callers } from './access/callers.ts';
 import { serviceAccesses } from './access/service-keys.ts';
 import { nodeOf } from './catalog-views.ts';
@@ -70,9 +71,15 @@ export function externalRoutes({ client, catalog, layouts, callers }: ExternalPa
     return wanted.map((one) => ({ ...one, origin: originOf(node) }));
   };
   /** Returns false without a change if an agent keeps one of the services current. */
-  const write = async (services: readonly Service[], gone: readonly Service[]): Promise<boolean> => {
+  const write = (services: readonly Service[], gone: readonly Service[]): Promise<boolean> =>
+    withPermittedLayouts(layouts, (permitted) => writeIn(permitted, services, gone));
+  const writeIn = async (
+    permitted: readonly Layout[],
+    services: readonly Service[],
+    gone: readonly Service[],
+  ): Promise<boolean> => {
     const changes = new Map<string, RequestOp>();
-    for (const layout of layouts) {
+    for (const layout of permitted) {
       for (const one of [...gone, ...services]) {
         const key = layout.pair({ ...one, state: 'up' })?.key;
         if (key !== undefined) changes.set(key, del(key));

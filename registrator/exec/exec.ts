@@ -66,8 +66,9 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
   const source = new CommandSource(service, options.checks ?? []);
+  const markerWriter = `${options.hostname}/${service?.name}/${service?.id}`;
   const agent = await startAgent(
-    { ...options, sources: [source], sweepUnleased: false, coalesceMs: 0, callTimeoutMs: FAREWELL_MS },
+    { ...options, markerWriter, sources: [source], sweepUnleased: false, coalesceMs: 0, callTimeoutMs: FAREWELL_MS },
     parts,
   );
   void agent.ready.then(parts.onReady);

@@ -22,8 +22,8 @@ export async function previewWrites(
   registry: Registry,
   log: Logger,
 ): Promise<string[]> {
-  const stored = new StoredKeys(registry, layouts, hostname, anyLease, log);
-  await stored.list(entries, {});
+  const stored = new StoredKeys(registry, hostname, anyLease, log);
+  await stored.list(layouts, entries, {});
   const writes = [...planWrites(entries, stored.pairs, anyLease), ...stored.leftovers(entries, sweepUnleased)];
   const lines = writes.map((write) => {
     if (write.kind !== 'put') return `- ${write.key}`;

@@ -25,6 +25,10 @@ export interface Layout {
   readonly root: string;
   /** Whether the last part of a key is the service id, which shows which host has written it. */
   readonly endsWithId: boolean;
+  /** Undefined for the layouts of other programs. */
+  readonly kind?: InstanceLayout;
+  /** Written by default, without having been selected. Permissions for it are optional. */
+  readonly isImplicit?: true;
   /** Returns undefined if the layout leaves out the service. Throws a LayoutError if it cannot write the service. */
   pair(service: Service): Pair | undefined;
 }
@@ -57,7 +61,7 @@ function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
         const value = writeInstance(layout, service);
         return value === undefined ? undefined : { key: formatInstanceKey(prefix, service), value };
       };
-      return { root: `${prefix}/`, endsWithId: true, pair };
+      return { root: `${prefix}/`, endsWithId: true, kind: layout, pair };
     },
   };
 }
@@ -133,6 +137,20 @@ export function parseLayout(text: string): Layout {
   const layout = kind.make(place);
   if (name === 'json') return layout;
   return { ...layout, pair: (service) => (service.port === 0 ? undefined : layout.pair(service)) };
+}
+
+/** Every other `SERVICE_*` variable may be a password, as in `SERVICE_DB_PASSWORD`. */
+const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'zone', 'hold']);
+
+/** The layouts of an agent that selects none. */
+export function defaultLayouts(): Layout[] {
+  const json = parseLayout('json');
+  const pair = (service: Service): Pair | undefined => {
+    if (!/^(?:docker|swarm):/.test(service.origin)) return json.pair(service);
+    const attrs = Object.entries(service.attrs).filter(([name]) => PUBLIC_CONTAINER_ATTRIBUTES.has(name));
+    return json.pair({ ...service, attrs: Object.fromEntries(attrs) });
+  };
+  return [parseLayout('address'), { ...json, isImplicit: true, pair }];
 }
 
 /**

@@ -7,12 +7,15 @@ import type { CallOptions } from '../../client/api.ts';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { isUsable } from '../../model/services/catalog.ts';
 import type { ServiceChange } from '../service.ts';
 import { Announcer } from './announcer.ts';
 import type { Entry } from './entries.ts';
 import { KeyWatches } from './key-watches.ts';
 import type { Layout } from './layouts.ts';
 import { Leases } from './leases.ts';
+import { type MarkerOptions, Markers } from './markers.ts';
+import { PermittedLayouts } from './permitted-layouts.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
 import { type RecordSource, Records } from './records.ts';
 import { refusalText } from './refusal.ts';
@@ -42,13 +45,17 @@ export interface ReconcilerParts {
   registry: Registry;
   log: Logger;
   /** Returns the keys that the store should hold. Called before every comparison. */
-  desired: () => ReadonlyMap<string, Entry>;
+  desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
   /** Whether all services of this host are known, so that unwanted keys of a previous run can be removed. */
   complete: () => boolean;
   onChange?: ((change: ServiceChange) => void) | undefined;
   /** What else to write about the services. */
   records?: RecordSource | undefined;
+  markers?: MarkerOptions | undefined;
 }
+
+/** `keep` leaves the instances until their leases expire. `restart` also leaves their hold markers. */
+export type CloseMode = 'release' | 'keep' | 'restart';
 
 /** Limit on attempts in a row while other agents take over the keys that are being written. */
 const ATTEMPTS_MAX = 10;
@@ -73,6 +80,8 @@ export class Reconciler {
   readonly #rivals: Rivals;
   readonly #transactions: Transactions;
   readonly #records: Records | undefined;
+  readonly #markers: Markers | undefined;
+  readonly #layouts: PermittedLayouts;
   #listDue = true;
   /**
    * When to list the keys again, in milliseconds since 1970; 0: never. A write with an unknown outcome has arrived by
@@ -103,7 +112,14 @@ export class Reconciler {
       () => this.#leases.doubt(),
     );
     this.#rivals = new Rivals(registry, options.hostname, log);
-    this.#stored = new StoredKeys(registry, options.layouts, options.hostname, this.#leases, log);
+    this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
+    this.#layouts = new PermittedLayouts(options.layouts, registry, log);
+    // A restore can bring back keys that this agent has deleted, on a lease that it still renews.
+    const onReset = (): void => {
+      this.#listDue = true;
+      this.trigger();
+    };
+    this.#markers = parts.markers && new Markers(parts.markers, options.layouts, log, onReset);
     this.#announcer = new Announcer(log, onChange);
     const { signal } = this.#stopping;
     const { callTimeoutMs, hostname } = options;
@@ -158,18 +174,15 @@ export class Reconciler {
     return result;
   }
 
-  /** Stops the reconciler and removes the keys; with `keep` they stay until their leases expire. Never rejects. */
-  async close(keep = false): Promise<void> {
+  /** Never rejects. */
+  async close(mode: CloseMode = 'release'): Promise<void> {
     this.#stopping.abort();
     this.#wake?.();
     await this.#finished;
     this.#watches.close();
-    if (keep) {
-      this.#leases.close();
-      return;
-    }
-    if (this.#leases.live.length === 0) return;
     try {
+      if (mode !== 'restart') await this.#markers?.release({ timeoutMs: this.#options.callTimeoutMs });
+      if (mode !== 'release' || this.#leases.live.length === 0) return;
       await this.#leases.revoke();
       this.#stored.forgetAll();
       this.#announcer.compare(new Map(), this.#stored.pairs);
@@ -179,6 +192,9 @@ export class Reconciler {
         { reason: messageOf(error), ttlSeconds: this.#options.ttlSeconds },
         "cannot remove this agent's keys; they will expire with their lease",
       );
+    } finally {
+      this.#markers?.close();
+      this.#leases.close();
     }
   }
 
@@ -202,7 +218,7 @@ export class Reconciler {
       const waiting = this.#waiting.splice(0);
       const verify = this.#verifyDue || this.#listDue;
       try {
-        await this.#pass();
+        await this.#pass(verify).catch((error: unknown) => this.#retryWithoutDeniedLayout(error));
         backoff.reset();
         if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
         this.#trouble = '';
@@ -237,32 +253,66 @@ export class Reconciler {
     this.#dirty = false;
   }
 
-  async #pass(): Promise<void> {
+  async #pass(isVerifying: boolean): Promise<void> {
     const { signal } = this.#stopping;
-    await this.#leases.refresh([...this.#stored.pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal);
-    const desired = this.#parts.desired();
+    const { pairs } = this.#stored;
+    await this.#leases.refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal);
+    if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#listDue = true;
+    // Read together with the services, which may be incomplete although all sources report during this pass.
+    const isComplete = this.#parts.complete();
+    const desired = this.#parts.desired(this.#layouts.current);
     this.#watches.update(desired);
     await this.#read(desired);
     this.#stored.forgetForeign(desired);
+    await this.#markers?.retract(desired, pairs, this.#callOptions());
     try {
-      for (let attempts = 1; !(await this.#transactions.write(this.#plan(desired))); attempts++) {
+      await this.#write(desired, isComplete);
+    } finally {
+      this.#announcer.compare(desired, pairs);
+    }
+    await this.#markers?.publish(desired, pairs, { isComplete, isVerifying }, this.#callOptions());
+    if (!this.#swept && isComplete) await this.#sweep(desired);
+  }
+
+  async #retryWithoutDeniedLayout(error: unknown): Promise<void> {
+    const denied = await this.#layouts.blame(error, this.#callOptions());
+    if (denied === undefined) throw error;
+    // Keys that can no longer be updated must not outlive their instance, so their leases are left to expire.
+    for (const lease of this.#stored.forgetLayout(denied)) this.#leases.drop(lease);
+    await this.#pass(false);
+  }
+
+  async #write(desired: ReadonlyMap<string, Entry>, isComplete: boolean): Promise<void> {
+    try {
+      for (let attempts = 1; !(await this.#transactions.write(this.#plan(desired, isComplete))); attempts++) {
         if (attempts === ATTEMPTS_MAX)
           throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
         await this.#stored.verify(desired, this.#callOptions());
       }
-      if (!this.#swept && this.#parts.complete()) await this.#sweep(desired);
-    } finally {
-      this.#announcer.compare(desired, this.#stored.pairs);
+    } catch (error) {
+      if (error instanceof RosterError && error.code === 'NoSpace') await this.#removeUnusable(desired);
+      throw error;
     }
   }
 
-  #plan(desired: ReadonlyMap<string, Entry>): PlannedWrite[] {
-    const writes = planWrites(desired, this.#stored.pairs, this.#leases);
-    for (const write of writes) {
-      if (write.kind === 'put' && write.holder !== 0n && !this.#leases.isOwn(write.holder))
-        this.#rivals.add(write.holder, write.key);
-    }
-    return writes;
+  /** A full store rejects any transaction with a put, and an instance that has failed must still leave. */
+  async #removeUnusable(desired: ReadonlyMap<string, Entry>): Promise<void> {
+    await this.#stored.verify(desired, this.#callOptions());
+    const kept = [...desired].filter(([key, { service, value }]) => {
+      return isUsable(service) || this.#stored.pairs.get(key)?.value === value;
+    });
+    const writes = planWrites(new Map(kept), this.#stored.pairs, this.#leases);
+    await this.#transactions.write(writes.filter(({ kind }) => kind === 'delete'));
+  }
+
+  #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
+    return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
+      if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
+      // The record of the previous run stays until the checks have a result.
+      if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;
+      this.#rivals.add(write.holder, write.key);
+      return true;
+    });
   }
 
   async #read(desired: ReadonlyMap<string, Entry>): Promise<void> {
@@ -280,13 +330,14 @@ export class Reconciler {
 
   async #compare(desired: ReadonlyMap<string, Entry>, relist: boolean, verify: boolean): Promise<void> {
     if (this.#listDue || relist) {
-      await this.#stored.list(desired, this.#callOptions());
+      await this.#stored.list(this.#layouts.current, desired, this.#callOptions());
       this.#listDue = false;
       if (relist) this.#relistAtMs = 0;
     } else if (verify) {
       await this.#stored.verify(desired, this.#callOptions());
       await this.#rivals.look(this.#callOptions());
     }
+    if (verify) await this.#markers?.verify(this.#callOptions());
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {

@@ -61,7 +61,7 @@ export class Records {
     this.#signal = signal;
     this.#options = options;
     // What happens to a record is no news for the operator.
-    this.#stored = new StoredKeys(registry, [], options.hostname, leases, silentLogger);
+    this.#stored = new StoredKeys(registry, options.hostname, leases, silentLogger);
     const { callTimeoutMs } = options;
     this.#transactions = new Transactions({ registry, leases, stored: this.#stored, signal, callTimeoutMs });
   }

@@ -16,7 +16,6 @@ interface Wanted {
 
 export class StoredKeys {
   readonly #registry: Registry;
-  readonly #layouts: readonly Layout[];
   readonly #hostname: string;
   readonly #leases: LeaseFacts;
   readonly #log: Logger;
@@ -25,9 +24,8 @@ export class StoredKeys {
   #found: Map<string, StoredKey> | undefined;
   #listed = false;
 
-  constructor(registry: Registry, layouts: readonly Layout[], hostname: string, leases: LeaseFacts, log: Logger) {
+  constructor(registry: Registry, hostname: string, leases: LeaseFacts, log: Logger) {
     this.#registry = registry;
-    this.#layouts = layouts;
     this.#hostname = hostname;
     this.#leases = leases;
     this.#log = log;
@@ -38,10 +36,10 @@ export class StoredKeys {
   }
 
   /** Reads all keys of every layout. Needed at the start, and after writes whose outcome is unknown. */
-  async list(wanted: Wanted, options: CallOptions): Promise<void> {
+  async list(layouts: readonly Layout[], wanted: Wanted, options: CallOptions): Promise<void> {
     const first = this.#listed ? undefined : new Map<string, StoredKey>();
     const seen = new Set<string>();
-    for (const { root, endsWithId } of this.#layouts) {
+    for (const { root, endsWithId } of layouts) {
       for (const found of await this.#registry.list(root, options)) {
         const { key, lease } = found;
         if (endsWithId && isIdOfHost(key.slice(key.lastIndexOf('/') + 1), this.#hostname)) {
@@ -86,6 +84,18 @@ export class StoredKeys {
     for (const [key, { lease }] of this.#pairs) {
       if (!wanted.has(key) && !this.#leases.isOwn(lease)) this.#pairs.delete(key);
     }
+  }
+
+  /** Drops the keys of a layout that is no longer written, and returns their leases. */
+  forgetLayout({ root }: Layout): Set<bigint> {
+    const leases = new Set<bigint>();
+    for (const [key, { lease }] of this.#pairs) {
+      if (!key.startsWith(root)) continue;
+      leases.add(lease);
+      this.#pairs.delete(key);
+    }
+    for (const key of this.#found?.keys() ?? []) if (key.startsWith(root)) this.#found?.delete(key);
+    return leases;
   }
 
   forgetAll(): void {

@@ -2,11 +2,12 @@
 import type { Service } from '../../service.ts';
 import { entriesOf } from '../../write/entries.ts';
 import type { Layout } from '../../write/layouts.ts';
+import { withoutImplicit } from '../../write/permitted-layouts.ts';
 import { type Access, keyAccess, prefixAccess } from './caller.ts';
 
 export function serviceAccesses(services: readonly Service[], layouts: readonly Layout[], writes: boolean): Access[] {
   return services.flatMap((service) => {
-    const keys = [...entriesOf([{ ...service, state: 'up' }], layouts).keys()];
+    const keys = [...entriesOf([{ ...service, state: 'up' }], withoutImplicit(layouts)).keys()];
     // A service that no layout writes must not be open to every user.
     return keys.length === 0 ? layoutAccesses(layouts, writes) : keys.map((key) => keyAccess(key, writes));
   });
@@ -14,5 +15,5 @@ export function serviceAccesses(services: readonly Service[], layouts: readonly 
 
 /** For requests that concern all services. */
 export function layoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
-  return layouts.map(({ root }) => prefixAccess(root, writes));
+  return withoutImplicit(layouts).map(({ root }) => prefixAccess(root, writes));
 }

@@ -1,0 +1,99 @@
+/** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
+import type { CallOptions } from '../../client/api.ts';
+import { type MarkedInstance, type MarkerClient, MarkerWriter } from '../../client/discovery/marker-writer.ts';
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
+import type { Entry } from './entries.ts';
+import type { Layout } from './layouts.ts';
+import type { StoredPair } from './plan.ts';
+import { refusalText } from './refusal.ts';
+
+type Desired = ReadonlyMap<string, Entry>;
+type Stored = ReadonlyMap<string, StoredPair>;
+
+export interface MarkerOptions {
+  readonly client: MarkerClient;
+  /** Stays the same across restarts. */
+  readonly writer: string;
+}
+
+/** Methods reject if the store is unreachable, so that the reconciler retries them in order. */
+export class Markers {
+  readonly #writer: MarkerWriter;
+  readonly #prefixes: readonly string[];
+  readonly #log: Logger;
+  /** After a rejection, only the periodic comparison tries to publish again. */
+  #isRejected = false;
+
+  constructor({ client, writer }: MarkerOptions, layouts: readonly Layout[], log: Logger, onReset: () => void) {
+    this.#writer = new MarkerWriter(client, writer, onReset);
+    this.#prefixes = layouts.filter(({ kind }) => kind !== undefined).map(({ root }) => root);
+    this.#log = log;
+  }
+
+  /** Runs before the instances are written. */
+  async retract(desired: Desired, stored: Stored, options: CallOptions): Promise<void> {
+    await this.#tolerate(() => this.#writer.retract(this.#findUsable(desired, stored), options));
+  }
+
+  async verify(options: CallOptions): Promise<void> {
+    await this.#tolerate(() => this.#writer.verify(options));
+  }
+
+  /** Runs after the instances are written. With `isComplete`, also deletes the markers of a previous run. */
+  async publish(
+    desired: Desired,
+    stored: Stored,
+    { isComplete, isVerifying }: { isComplete: boolean; isVerifying: boolean },
+    options: CallOptions,
+  ): Promise<void> {
+    if (this.#isRejected && !isVerifying) return;
+    await this.#tolerate(async () => {
+      await this.#writer.publish(this.#findUsable(desired, stored), options);
+      if (isComplete) await this.#writer.sweep(options);
+      this.#isRejected = false;
+    });
+  }
+
+  async release(options: CallOptions): Promise<void> {
+    await this.#tolerate(() => this.#writer.release(options));
+  }
+
+  close(): void {
+    this.#writer.close();
+  }
+
+  #findUsable(desired: Desired, stored: Stored): Map<string, MarkedInstance> {
+    const usable = new Map<string, MarkedInstance & { leases: Map<string, bigint> }>();
+    for (const [key, { service }] of desired) {
+      const fullName = `${service.name}/${service.id}`;
+      const prefix = this.#prefixes.find((each) => key === each + fullName);
+      const pair = stored.get(key);
+      if (prefix === undefined || !isUsable(service) || pair?.yielded) continue;
+      const { ip, port, protocol, attrs } = service;
+      const instance = usable.get(fullName) ?? { ip, port, protocol, attrs, leases: new Map() };
+      usable.set(fullName, instance);
+      if (pair !== undefined) instance.leases.set(prefix, pair.lease);
+    }
+    return usable;
+  }
+
+  async #tolerate(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+      const isDenied = error.status === GrpcStatus.PERMISSION_DENIED;
+      const reason = isDenied
+        ? `permission denied: the user needs readwrite permission on ${HOLDS_PREFIX}`
+        : refusalText(error);
+      this.#log[this.#isRejected ? 'debug' : 'warn'](
+        { reason },
+        "cannot write hold markers; this agent's instances are registered, but have no outage protection",
+      );
+      this.#isRejected = true;
+    }
+  }
+}
