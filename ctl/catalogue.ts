@@ -144,6 +144,10 @@ export const beyond: readonly Group[] = [
     load: async () => (await import('./diagnose/top.ts')).addTopCommand,
   },
   {
+    commands: { service: 'Manages the instances of a service' },
+    load: async () => (await import('./services/command.ts')).addServiceCommand,
+  },
+  {
     commands: { failing: 'Lists failing services and files with their errors' },
     load: async () => (await import('./diagnose/failing.ts')).addFailingCommand,
   },

@@ -3,7 +3,7 @@
  * flags, processes and signals.
  */
 
-import type { MarkerClient } from '../client/discovery/marker-writer.ts';
+import type { MarkerClient } from '../client/holds/marker-writer.ts';
 import { engineAddress } from '../lib/host/docker/engine.ts';
 import { type Logger, silentLogger } from '../lib/host/log.ts';
 import type { Pem } from '../lib/host/pem.ts';

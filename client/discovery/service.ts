@@ -1,31 +1,34 @@
 /** The instances of a service, as `roster registrator` registers them, followed live. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { within } from '../../lib/host/wait.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
+import { readSavedCatalog } from '../../model/holds/saved-catalog.ts';
+import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { mergeRecords } from '../../model/services/catalog.ts';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
-import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../model/services/layout.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { namesCheck, wrong } from '../call-options.ts';
+import { CatalogReader, GUARD_MS } from '../holds/catalog-reader.ts';
 import { prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { mirror } from '../mirror/mirror.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
-import { textOf } from '../text/entry.ts';
-import { type KnownInstance, VanishGuard } from './vanish-guard.ts';
-
-const KEEP_MS = 60_000;
 
 export interface ResolveOptions extends LiveOptions {
   /** The prefix or prefixes of the registrator's layouts. Default `/services` and `/catalog`. */
   prefix?: string | readonly string[];
   /** Prefer instances whose attribute `zone` has this value. */
   zone?: string;
-  /** How long to keep instances if over half of them disappear together, in milliseconds. Default 60,000. */
+  /**
+   * How long to hold instances if over half of them expire together, in milliseconds; 0 for never. Default: 24 hours
+   * while they accept connections, and 60,000 for instances without a hold marker.
+   */
   keepMs?: number;
+  /** Set to false to hold instances without probing them, by default for 5 minutes. */
+  probe?: boolean;
 }
 
 export interface PickOptions {
@@ -39,13 +42,16 @@ const checkResolve = namesCheck<ResolveOptions>({
   prefix: 'call',
   zone: 'call',
   keepMs: 'call',
+  probe: 'call',
   snapshot: 'call',
   signal: 'call',
 });
 const checkPick = namesCheck<PickOptions>({ zone: 'call', except: 'call' });
 
 /** An instance that can be used. */
-export interface ServiceInstance extends KnownInstance {
+export interface ServiceInstance extends Instance {
+  /** The store no longer lists it, and it is kept because many others have disappeared with it. */
+  readonly held?: true;
   /** `ip:port`, ready for a URL. */
   readonly address: string;
 }
@@ -53,23 +59,48 @@ export interface ServiceInstance extends KnownInstance {
 export class Service extends Live<readonly ServiceInstance[]> {
   readonly name: string;
   readonly #client: KeyCalls;
-  readonly #prefixes: readonly string[];
+  /** The prefixes of the layouts, each with a trailing slash. */
+  readonly #roots: readonly string[];
   readonly #zone: string | undefined;
-  readonly #guard: VanishGuard;
+  readonly #hasFile: boolean;
+  readonly #reader: CatalogReader;
   readonly #skipped = new SkippedKeys(warnOfSkipped);
-  #expiry: NodeJS.Timeout | undefined;
+  /** By root, once it has been listed. */
+  readonly #revisions = new Map<string, number>();
+  #loading: Promise<void> | undefined;
+  #isLive = false;
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
     if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'a service name', name);
     checkResolve('resolve', options);
-    const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)].flat();
-    const prefixes = roots.map((root) => `${root.replace(/\/+$/, '')}/${name}/`);
-    super(prefixes, client.closed, options);
+    const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)]
+      .flat()
+      .map((root) => `${root.replace(/\/+$/, '')}/`);
+    super(
+      roots.map((root) => `${root}${name}/`),
+      client.closed,
+      options,
+    );
     this.name = name;
     this.#client = client;
-    this.#prefixes = prefixes;
+    this.#roots = roots;
     this.#zone = options.zone;
-    this.#guard = new VanishGuard(options.keepMs ?? KEEP_MS);
+    this.#hasFile = options.snapshot !== undefined;
+    const { keepMs, probe } = options;
+    this.#reader = new CatalogReader(
+      { maxMs: keepMs, ...(probe === false && { probe }) },
+      {
+        client,
+        tracker: this.tracker,
+        log: warningLogger(name),
+        mergesLayouts: true,
+        guardMs: keepMs ?? GUARD_MS,
+        onChange: ({ lists }) => {
+          if (lists.length > 0) void this.#publish();
+        },
+      },
+    );
+    void this.#reader.demand();
   }
 
   /**
@@ -94,75 +125,96 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   override close(): void {
-    clearTimeout(this.#expiry);
+    void this.#reader.close();
     super.close();
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
-    const layers = this.#prefixes.map((prefix) => ({ prefix, values: new Map<string, string>(), revision: 0 }));
-    const update = async (): Promise<void> => {
-      if (layers.some(({ revision }) => revision === 0)) return;
-      const revision = Math.max(...layers.map((layer) => layer.revision));
-      await this.received({
-        revision,
-        layers: layers.map(({ prefix, values }) => ({ prefix, values: Object.fromEntries(values) })),
-      });
-      clearTimeout(this.#expiry);
-      const next = this.#guard.nextMs;
-      if (next !== undefined && !signal.aborted) {
-        this.#expiry = setTimeout(() => void update(), next - performance.now()).unref();
-      }
-    };
-    await within(signal, (until) => Promise.race(layers.map((layer) => this.#followLayer(layer, update, until))));
+    this.#loading ??= this.#load();
+    await this.#loading;
+    await within(signal, (until) => Promise.race(this.#roots.map((root) => this.#followLayout(root, until))));
   }
 
-  async #followLayer(
-    layer: { readonly prefix: string; readonly values: Map<string, string>; revision: number },
-    update: () => Promise<void>,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { prefix, values } = layer;
-    const idOf = ({ key }: KeyValue) => byteStringToUtf8(key).slice(prefix.length);
-    // The first layer uses the default source, under which `Live` reports errors of its own.
-    const source = prefix === this.#prefixes[0] ? undefined : prefix;
-    for await (const step of mirror(this.#client, prefixRange(prefix), this.mirrorOptions(signal, source))) {
-      if (step.kind === 'progress') continue;
-      if (step.kind === 'list') {
-        values.clear();
-        for (const kv of step.kvs) values.set(idOf(kv), textOf(kv.value));
-      } else {
-        for (const { type, kv } of step.events) {
-          if (type === EventType.values.DELETE) values.delete(idOf(kv));
-          else values.set(idOf(kv), textOf(kv.value));
-        }
-      }
-      layer.revision = step.revision;
-      await update();
-    }
-  }
-
+  /** The first value comes from the file if the store cannot be read. */
   protected interpret({ layers }: Snapshot): ServiceInstance[] {
-    const records: InstanceRecord[] = [];
-    const keys = new Set<string>();
-    for (const { prefix, values } of layers) {
-      for (const [id, text] of Object.entries(values)) {
-        const key = prefix + id;
-        const record = readInstance(`${this.name}/${id}`, text);
-        keys.add(key);
-        this.#skipped.set(key, record instanceof InvalidRecord ? record.reason : undefined);
-        if (!(record instanceof InvalidRecord)) records.push(record);
+    if (this.#isLive) return this.#instances();
+    // Only a file of an earlier version has instances that the reader has not loaded yet.
+    for (const [index, { values }] of this.#lists().length === 0 ? layers.entries() : []) {
+      for (const [id, value] of Object.entries(values)) {
+        this.#reader.put(
+          { prefix: this.#roots[index]!, name: this.name, id },
+          { value, lease: '0', created: 0, modified: 0 },
+        );
       }
     }
-    this.#skipped.retain(keys);
-    this.#skipped.flush();
-    // Callers connect to the port.
-    const instances = mergeRecords(records).flatMap(({ instance }) => (instance.port === 0 ? [] : instance));
-    return this.#guard
-      .update(instances, performance.now())
-      .map((instance) => ({ ...instance, address: formatEndpoint(instance) }));
+    for (const list of this.#lists()) for (const tracked of list.instances.values()) tracked.isFromDisk = false;
+    this.#reader.settle();
+    return this.#instances();
   }
 
+  /** The guard for unmarked instances is not saved, so the file keeps the list from before it. */
   protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {
-    return instances.length > 0 && !instances.some(({ held }) => held);
+    const [list] = this.#lists();
+    return (
+      instances.length > 0 && instances.every(({ id, held }) => !held || list?.instances.get(id)?.mark !== undefined)
+    );
   }
+
+  async #load(): Promise<void> {
+    const saved = readSavedCatalog((await this.readSnapshot())?.catalog);
+    if (!(saved instanceof InvalidRecord)) this.#reader.restore(saved, ({ name }) => name === this.name);
+  }
+
+  async #followLayout(root: string, signal: AbortSignal): Promise<void> {
+    const range = `${root}${this.name}/`;
+    // The first layout uses the default source, under which `Live` reports errors of its own.
+    const source = root === this.#roots[0] ? undefined : root;
+    for await (const update of mirror(this.#client, prefixRange(range), this.mirrorOptions(signal, source))) {
+      if (update.kind === 'progress') continue;
+      this.#reader.apply(root, range, update, this.#skipped);
+      this.#revisions.set(root, update.revision);
+      if (!this.#roots.every((each) => this.#revisions.has(each))) continue;
+      this.#reader.settle();
+      if (!this.#isLive) await this.#reader.verified(this.#lists());
+      this.#isLive = true;
+      await this.#publish();
+    }
+  }
+
+  async #publish(): Promise<void> {
+    if (!this.#isLive) return this.revise(this.#instances());
+    const revision = Math.max(...this.#revisions.values());
+    await this.received(
+      this.#hasFile ? { revision, layers: this.#layers(), catalog: this.#reader.save() } : { revision, layers: [] },
+    );
+  }
+
+  #lists(): readonly InstanceList[] {
+    return this.#reader.state.lists(this.name);
+  }
+
+  #instances(): ServiceInstance[] {
+    // Callers connect to the port.
+    return this.#lists().flatMap((list) => list.guarded(({ port }) => port !== 0).map(toServiceInstance));
+  }
+
+  #layers(): Snapshot['layers'] {
+    const records = this.#lists().flatMap(({ instances }) => [...instances.values()].flatMap((each) => each.records));
+    return this.#roots.map((root) => {
+      const pairs = records.filter(({ prefix }) => prefix === root).map(({ instance, value }) => [instance.id, value]);
+      return { prefix: `${root}${this.name}/`, values: Object.fromEntries(pairs) };
+    });
+  }
+}
+
+function toServiceInstance({ created: _created, modified: _modified, ...instance }: CatalogInstance): ServiceInstance {
+  return { ...instance, address: formatEndpoint(instance) };
+}
+
+/** The library has no log. */
+function warningLogger(name: string): Logger {
+  const warn = ({ reason }: { reason?: string }, message: string): void => {
+    process.emitWarning(`service ${name}: ${message}${reason === undefined ? '' : ` (${reason})`}`, 'RosterWarning');
+  };
+  return { ...silentLogger, warn };
 }

@@ -38,7 +38,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   readonly #forget: (() => void)[] = [];
   readonly #file: SnapshotFile | undefined;
   readonly #prefixes: readonly string[];
-  readonly #tracker = new FreshnessTracker((freshness) => this.#freshnessChanged(freshness));
+  protected readonly tracker = new FreshnessTracker((freshness) => this.#freshnessChanged(freshness));
   #known: Known<T> | undefined;
   /** Why the keys make no valid value. */
   #invalid: Error | undefined;
@@ -85,7 +85,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
 
   /** Whether the store has recently confirmed that no change is missing. */
   get freshness(): Freshness {
-    return this.#tracker.freshness;
+    return this.tracker.freshness;
   }
 
   /**
@@ -122,7 +122,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   close(): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
-    this.#tracker.close();
+    this.tracker.close();
     for (const forget of this.#forget) forget();
     this.#first?.reject(otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded'));
     this.#wake();
@@ -152,16 +152,21 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       if (this.#stop.signal.aborted) return;
       this.#invalid = undefined;
       this.#show({ value, revision: snapshot.revision, source: 'store' });
-      if (this.isWorthSaving(value) || !(await this.#isSaved())) await this.#file?.save(snapshot);
+      if (this.isWorthSaving(value) || (await this.readSnapshot()) === undefined) await this.#file?.save(snapshot);
     } catch (error) {
       if (this.#known === undefined) await instead?.();
       this.#fail(error as Error, 'invalid');
     }
   }
 
-  async #isSaved(): Promise<boolean> {
-    // A file that cannot be used is replaced.
-    return (await this.#file?.read(this.#prefixes).catch(() => undefined)) !== undefined;
+  /** Resolves with undefined if there is no usable file. */
+  protected async readSnapshot(): Promise<Snapshot | undefined> {
+    return this.#file?.read(this.#prefixes).catch(() => undefined);
+  }
+
+  /** Changes the value without news from the store. */
+  protected revise(value: T): void {
+    if (this.#known !== undefined && !this.#stop.signal.aborted) this.#show({ ...this.#known, value });
   }
 
   /** The options for a mirror of the keys. `source` tells apart mirrors that run at the same time. */
@@ -169,7 +174,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return {
       signal,
       source,
-      tracker: this.#tracker,
+      tracker: this.tracker,
       onError: (error) => this.#fail(error, 'unreadable'),
       onConfirmed: () => {
         if (this.freshness.state === 'current') this.#unreadable = undefined;
@@ -201,7 +206,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       try {
         await this.follow(signal);
       } catch (error) {
-        if (!signal.aborted) this.#tracker.fail(undefined, error);
+        if (!signal.aborted) this.tracker.fail(undefined, error);
         this.#fail(error as Error, 'unreadable');
       }
       await sleep(backoff.next(), signal);

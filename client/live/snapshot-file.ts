@@ -1,12 +1,10 @@
 /** The last known keys of some prefixes, in a file: a program can start with them while the store is away. */
-import { randomBytes } from 'node:crypto';
-import { open, readFile, rename, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { replaceFile } from '../../lib/host/replace-file.ts';
 
 const FORMAT = 1;
-/** The values may be secrets. */
-const FILE_MODE = 0o600;
 
 /** The keys under one prefix. */
 export interface Layer {
@@ -18,6 +16,8 @@ export interface Layer {
 export interface Snapshot {
   readonly revision: number;
   readonly layers: readonly Layer[];
+  /** For a service: what outage protection knows. Earlier versions ignore it. */
+  readonly catalog?: unknown;
 }
 
 export class SnapshotFile {
@@ -55,21 +55,11 @@ export class SnapshotFile {
 
   async #write(): Promise<void> {
     while (this.#latest !== undefined) {
-      const { revision, layers } = this.#latest;
+      const { revision, layers, catalog } = this.#latest;
       this.#latest = undefined;
-      const temporary = `${this.path}.${randomBytes(4).toString('hex')}.tmp`;
       try {
-        const file = await open(temporary, 'wx', FILE_MODE);
-        try {
-          await file.writeFile(`${JSON.stringify({ format: FORMAT, revision, layers }, null, 2)}\n`);
-          // Otherwise the file could be empty after a power loss.
-          await file.sync();
-        } finally {
-          await file.close();
-        }
-        await rename(temporary, this.path);
+        await replaceFile(this.path, `${JSON.stringify({ format: FORMAT, revision, layers, catalog }, null, 2)}\n`);
       } catch (error) {
-        await rm(temporary, { force: true }).catch(() => {});
         const { message } = error as Error;
         throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the snapshot ${this.path}: ${message}`);
       }

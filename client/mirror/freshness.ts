@@ -53,6 +53,7 @@ export class FreshnessTracker {
   #timer: NodeJS.Timeout | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
   #resetMs = Number.NEGATIVE_INFINITY;
+  #savedAt: Date | undefined;
 
   /** `onChange` is called when the reader becomes stale, when the cause changes, and when it recovers. */
   constructor(onChange: (freshness: Freshness) => void = () => {}, onReset: () => void = () => {}) {
@@ -78,9 +79,20 @@ export class FreshnessTracker {
       if (source.deadlineMs <= nowMs && (error ?? UNCONFIRMED) === UNCONFIRMED) error = source.error ?? UNCONFIRMED;
     }
     const confirmedAt = Number.isFinite(oldestMs) ? new Date(oldestMs) : undefined;
-    if (error !== undefined) return { state: 'stale', cause: classify(error), reason: messageOf(error), confirmedAt };
+    if (error !== undefined)
+      return {
+        state: 'stale',
+        cause: classify(error),
+        reason: messageOf(error),
+        confirmedAt: confirmedAt ?? this.#savedAt,
+      };
     if (confirmedAt !== undefined) return { state: 'current', confirmedAt };
-    return { state: 'stale', cause: 'starting', reason: 'no response yet', confirmedAt };
+    return { state: 'stale', cause: 'starting', reason: 'no response yet', confirmedAt: this.#savedAt };
+  }
+
+  /** The reader starts with saved data, which the store last confirmed at this time; 0 if that is unknown. */
+  resumeFrom(confirmedMs: number): void {
+    if (confirmedMs > 0) this.#savedAt = new Date(confirmedMs);
   }
 
   /** The confirmation expires after `ttlMs`, which can be infinite. */

@@ -21,7 +21,7 @@ const COMPARED_BYTES_MAX = 256 * 1024;
 const HASHED_BYTES_MAX = 16 * 1024;
 
 /** No reader misses this many revisions. `snapshot restore --bump-revision` is documented with ten times as many. */
-const BUMPED_REVISIONS_MIN = 100_000_000;
+export const BUMPED_REVISIONS_MIN = 100_000_000;
 
 interface Fingerprint {
   readonly revision: number;

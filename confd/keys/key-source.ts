@@ -3,6 +3,7 @@
  * several. test/conformance/key-source.ts tests all of them.
  */
 import type { EtcdClient } from '../../client/api.ts';
+import type { HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Change, KeyTree } from './key-tree.ts';
@@ -20,6 +21,8 @@ export interface KeySource {
   readonly freshness: Freshness | undefined;
   /** The number of keys in the tree that the store has lost in a restore or rebuild. */
   readonly retainedKeys: number;
+  /** The services whose expired instances are still in the tree. */
+  readonly holds?: readonly HoldStatus[];
   /** Why the keys may be out of date, in one sentence; undefined if they are not. */
   readonly trouble: string | undefined;
   /** The releases of the configurations among the keys, if this renderer takes part in their trials. */

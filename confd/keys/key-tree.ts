@@ -14,6 +14,8 @@ export interface KeyNode {
   /** undefined for a directory that is not a key. */
   value: KeyValueText | undefined;
   children: Map<string, KeyNode> | undefined;
+  /** The key is that of an expired instance, which outage protection keeps. */
+  isHeld: boolean;
 }
 
 /** The effect of one write. */
@@ -52,12 +54,24 @@ export function isCleanKey(key: string): boolean {
 
 function newNode(parent: Node | undefined, name: string): Node {
   const path = parent === undefined ? '' : `${parent.path}/${name}`;
-  return { name, path, parent, value: undefined, children: undefined, sorted: undefined };
+  return { name, path, parent, value: undefined, children: undefined, sorted: undefined, isHeld: false };
+}
+
+/** Whether there is a key at or below the node that is not held. */
+export function hasStoredKey(node: KeyNode): boolean {
+  if (node.value !== undefined && !node.isHeld) return true;
+  for (const child of node.children?.values() ?? []) if (hasStoredKey(child)) return true;
+  return false;
+}
+
+function listAncestors({ parent }: KeyNode): string[] {
+  return parent === undefined ? [] : [parent.path, ...listAncestors(parent)];
 }
 
 export class KeyTree {
   readonly #root: Node = newNode(undefined, '');
   #size = 0;
+  #held = 0;
 
   /** Number of keys with a value. */
   get size(): number {
@@ -86,7 +100,7 @@ export class KeyTree {
   }
 
   /** Sets a clean key. Returns undefined if the value is unchanged. */
-  set(key: string, value: KeyValueText): Change | undefined {
+  set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
     const names: string[] = [];
     let node = this.#root;
     for (const segment of segmentsOf(key) ?? []) {
@@ -103,10 +117,11 @@ export class KeyTree {
       }
       node = child;
     }
-    if (sameValue(node.value, value)) return undefined;
+    if (sameValue(node.value, value) && node.isHeld === isHeld) return undefined;
+    const changed = this.#setHeld(node, isHeld);
     if (node.value === undefined) this.#size++;
     node.value = value;
-    return { key, names };
+    return { key, names: changed ?? names };
   }
 
   /** Removes a key. Returns undefined if there is none. */
@@ -115,6 +130,7 @@ export class KeyTree {
     if (node?.value === undefined) return undefined;
     node.value = undefined;
     this.#size--;
+    const changed = this.#setHeld(node, false);
     const names: string[] = [];
     while (node.parent !== undefined && node.value === undefined && node.children === undefined) {
       const { parent } = node as { parent: Node };
@@ -127,7 +143,15 @@ export class KeyTree {
       }
       node = parent;
     }
-    return { key, names };
+    return { key, names: changed ?? names };
+  }
+
+  /** While any key is held, a write can show or hide any directory above it for a resource that does not hold. */
+  #setHeld(node: Node, isHeld: boolean): string[] | undefined {
+    const wasHolding = this.#held > 0;
+    this.#held += Number(isHeld) - Number(node.isHeld);
+    node.isHeld = isHeld;
+    return wasHolding || isHeld ? listAncestors(node) : undefined;
   }
 
   /** Yields all keys at or below a path, in no particular order. */

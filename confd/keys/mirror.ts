@@ -2,6 +2,8 @@
  * The renderer's tree of keys, fed by one mirror per range. All keys of a snapshot are at the same revision of the store,
  * although the watches of the ranges advance independently.
  */
+import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
+import { describeHolds, type HoldStatus } from '../../client/holds/report.ts';
 import type { KeyRange } from '../../client/key.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import {
@@ -15,12 +17,13 @@ import { describeStale, trackFreshness } from '../../client/mirror/report.ts';
 import { readAll } from '../../client/pages.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
-import { type Event, EventType } from '../../core/wire/messages.ts';
+import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
 import { isReport } from '../../model/prefixes.ts';
 import { Activity } from './activity.ts';
+import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
 import { RetainedKeys } from './retained-keys.ts';
@@ -67,6 +70,15 @@ function keyText(key: ByteString): string | undefined {
   return !text.includes('\ufffd') || utf8ToByteString(text) === key ? text : undefined;
 }
 
+export interface MirrorOptions {
+  /** Load and follow ranges automatically. Otherwise, {@link Mirror.refresh} lists them. */
+  readonly watch: boolean;
+  /** A range with more keys is worth a warning. */
+  readonly manyKeys?: number;
+  readonly retainMs?: number;
+  readonly hold?: HoldOptions | undefined;
+}
+
 export class Mirror implements KeySource {
   readonly tree = new KeyTree();
   readonly #stored = new StoredKeys(this.tree);
@@ -74,6 +86,7 @@ export class Mirror implements KeySource {
   readonly #log: Logger;
   readonly tracker: FreshnessTracker;
   readonly #retained: RetainedKeys;
+  readonly #held: HeldKeys;
   readonly watching: boolean;
   readonly #manyKeys: number;
   readonly #listeners = new Set<ChangeListener>();
@@ -84,11 +97,7 @@ export class Mirror implements KeySource {
   #ranges: MirrorRange[] = [];
   #scopes: readonly string[] = [];
 
-  /**
-   * With `watch`, ranges are loaded and followed automatically. Otherwise, {@link refresh} lists them. A range with more
-   * than `manyKeys` is worth a warning.
-   */
-  constructor(client: MirrorClient, log: Logger, options: { watch: boolean; manyKeys?: number; retainMs?: number }) {
+  constructor(client: MirrorClient, log: Logger, options: MirrorOptions) {
     this.#manyKeys = options.manyKeys ?? MANY_KEYS;
     this.#client = client;
     this.#log = log;
@@ -99,7 +108,14 @@ export class Mirror implements KeySource {
       release: (released: readonly string[]) => this.#release(released),
     };
     this.#retained = new RetainedKeys(keys, options.retainMs);
+    const onChange = (changes: readonly Change[]): void => this.#publish(changes, this.#newestRevision());
+    const { tracker, tree } = this;
+    this.#held = new HeldKeys(options.hold ?? {}, { client, tracker, log, tree, stored: this.#stored, onChange });
     this.watching = options.watch;
+  }
+
+  get holds(): HoldStatus[] {
+    return this.#held.holds;
   }
 
   get freshness(): Freshness | undefined {
@@ -114,7 +130,8 @@ export class Mirror implements KeySource {
     const { size } = this.#retained;
     const count = `${size} ${size === 1 ? 'key' : 'keys'}`;
     const retained = `the rendered files still use ${count} lost when the cluster was restored or rebuilt`;
-    return describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
+    const problem = describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
+    return [problem, describeHolds(this.holds)].filter(Boolean).join('. ') || undefined;
   }
 
   /** `listener` is called synchronously after each revision that changed something, with all of its changes. */
@@ -139,6 +156,7 @@ export class Mirror implements KeySource {
       for (const key of this.#stored.under(scope)) {
         if (this.#rangeOf(key) !== undefined) continue;
         this.#retained.forget(key);
+        this.#held.forget(key);
         const change = this.#stored.delete(key);
         if (change !== undefined) dropped.push(change);
       }
@@ -214,7 +232,7 @@ export class Mirror implements KeySource {
   async close(): Promise<void> {
     this.#stopped.abort();
     for (const range of this.#ranges) range.stop.abort();
-    await Promise.all(this.#work);
+    await Promise.all([...this.#work, this.#held.close()]);
     this.tracker.close();
     this.#retained.close();
   }
@@ -273,7 +291,7 @@ export class Mirror implements KeySource {
         range.checkpoint = update.checkpoint;
         // A list made in the meantime may be newer.
         if (update.cause !== 'reset' && range.frontier > update.revision) continue;
-        this.#publish(this.#replace(range, update, update.cause), update.revision);
+        this.#publish([...this.#replace(range, update, update.cause), ...this.#held.settle()], update.revision);
         this.#activity.tell();
       }
     }
@@ -291,12 +309,14 @@ export class Mirror implements KeySource {
       const key = this.#keyIn(range, kv.key);
       if (key === undefined) continue;
       this.#retained.forget(key);
+      if (deleted) this.#held.delete(key);
+      else this.#held.put(key, kv);
       const change = deleted ? this.#stored.delete(key) : this.#stored.set(key, valueText(kv.value));
       if (change !== undefined) changes.push(change);
     }
     range.lastWrite = revision;
     this.#advance(range, revision);
-    this.#publish(changes, revision);
+    this.#publish([...changes, ...this.#held.settle()], revision);
   }
 
   #advance(range: MirrorRange, revision: number): void {
@@ -322,6 +342,7 @@ export class Mirror implements KeySource {
 
   /** Lists `ranges` at one revision and updates the tree. Publishes only real differences. */
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
+    await this.#held.load((key) => this.#rangeOf(key) !== undefined);
     const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;
     while (lists.length < ranges.length) {
@@ -338,7 +359,7 @@ export class Mirror implements KeySource {
       if (!this.watching || !isLoaded(range)) range.checkpoint = new Checkpoint(this.#client, toKeyRange(range), list);
       return found;
     });
-    this.#publish(changes, revision);
+    this.#publish([...changes, ...this.#held.settle()], revision);
     this.#activity.tell();
   }
 
@@ -356,12 +377,12 @@ export class Mirror implements KeySource {
   /** Returns the differences from the tree. */
   #replace(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): Change[] {
     const changes: Change[] = [];
-    const seen = new Set<string>();
+    const seen = new Map<string, KeyValue>();
     let isReset = cause === 'reset';
     for (const kv of kvs) {
       const key = this.#keyIn(range, kv.key);
       if (key === undefined) continue;
-      seen.add(key);
+      seen.set(key, kv);
       this.#retained.forget(key);
       const change = this.#stored.set(key, valueText(kv.value));
       if (change === undefined) continue;
@@ -369,12 +390,15 @@ export class Mirror implements KeySource {
       // An old write that the tree does not have belongs to another history, also if the revision was bumped.
       isReset ||= kv.mod_revision <= range.frontier;
     }
-    const missing = range.scopes.flatMap((scope) => this.#stored.under(scope)).filter((key) => !seen.has(key));
-    if (isReset) {
-      this.tracker.noteReset();
-      this.#retained.retainAfterReset(missing);
-    } else if (cause === 'gap') this.#retained.retainAfterGap(missing);
+    const isMissing = (key: string): boolean => !seen.has(key) && !this.tree.node(key)?.isHeld;
+    const missing = range.scopes.flatMap((scope) => this.#stored.under(scope)).filter(isMissing);
+    const unmarked = missing.filter((key) => !this.#held.isMarked(key));
+    if (isReset) this.#retained.retainAfterReset(unmarked);
+    else if (cause === 'gap') this.#retained.retainAfterGap(unmarked);
+    const isNewHistory = this.#held.beginList(revision, !isLoaded(range), isReset);
+    for (const [key, kv] of seen) this.#held.put(key, kv, isNewHistory);
     for (const key of missing) {
+      this.#held.delete(key);
       const change = this.#retained.has(key) ? undefined : this.#stored.delete(key);
       if (change !== undefined) changes.push(change);
     }

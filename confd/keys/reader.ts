@@ -6,7 +6,7 @@
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../lib/text/glob.ts';
 import { basePath, compareText, sortText } from '../../lib/text/go-path.ts';
-import type { KeyNode, KeyTree } from './key-tree.ts';
+import { hasStoredKey, type KeyNode, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
 export interface KeyPair {
@@ -50,6 +50,7 @@ export class Reader {
   readonly #globs = new Map<string, GlobRead>();
   readonly #outside = new Map<string, string>();
   #visited = 0;
+  #seesHeld = true;
 
   /** `prefix` and `scopes` are normalized paths ('' or `/a/b`). Scopes include the prefix. */
   constructor(tree: KeyTree, prefix: string, scopes: readonly string[], open?: OpenValue) {
@@ -57,6 +58,12 @@ export class Reader {
     this.#prefix = prefix;
     this.#scopes = scopes;
     this.#open = open;
+  }
+
+  /** With false, the keys of held instances do not exist for this reader. */
+  withHeld(seesHeld: boolean): this {
+    this.#seesHeld = seesHeld;
+    return this;
   }
 
   /** Number of keys and folders visited by globs, which measures their cost. */
@@ -100,7 +107,8 @@ export class Reader {
     if (start === undefined) return [];
     const pairs: KeyPair[] = [];
     const add = (node: KeyNode) => {
-      if (this.#readable(node.path)) pairs.push({ key: this.#strip(node.path), value: this.#text(node) });
+      if (this.#readable(node.path) && this.#hasValue(node))
+        pairs.push({ key: this.#strip(node.path), value: this.#text(node) });
     };
     if (glob.segments === undefined) {
       for (const path of this.#tree.keysUnder(directory)) {
@@ -121,7 +129,7 @@ export class Reader {
     const whole = this.#whole(path);
     const names = this.#children(whole).map((node) => node.name);
     this.#keys.add(whole);
-    if (self && whole !== this.#prefix && this.#readable(whole) && this.#tree.node(whole)?.value !== undefined) {
+    if (self && whole !== this.#prefix && this.#readable(whole) && this.#hasValue(this.#tree.node(whole))) {
       const own = basePath(whole);
       if (!names.includes(own)) names.push(own);
       sortText(names);
@@ -132,7 +140,7 @@ export class Reader {
   /** Returns the sorted names one level below a path that have keys below them. */
   listDirectories(path: string): string[] {
     return this.#children(this.#whole(path))
-      .filter((node) => node.children !== undefined)
+      .filter(({ children }) => children !== undefined && (this.#seesHeld || [...children.values()].some(hasStoredKey)))
       .map((node) => node.name);
   }
 
@@ -163,7 +171,11 @@ export class Reader {
       return undefined;
     }
     const node = this.#tree.node(whole);
-    return node?.value === undefined ? undefined : node;
+    return this.#hasValue(node) ? node : undefined;
+  }
+
+  #hasValue(node: KeyNode | undefined): boolean {
+    return node?.value !== undefined && (this.#seesHeld || !node.isHeld);
   }
 
   #text(node: KeyNode): string {
@@ -180,7 +192,8 @@ export class Reader {
     }
     const node = this.#tree.node(whole);
     if (node === undefined) return [];
-    const children = this.#tree.children(node);
+    const all = this.#tree.children(node);
+    const children = this.#seesHeld ? all : all.filter(hasStoredKey);
     if (this.#readable(whole)) return children;
     return children.filter((child) => this.#readable(child.path) || this.#leadsToKeys(child));
   }

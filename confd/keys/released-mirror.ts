@@ -4,19 +4,19 @@ import type { Logger } from '../../lib/host/log.ts';
 import { aborted, within } from '../../lib/host/wait.ts';
 import type { KeySource, OpenKeys } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
-import { Mirror } from './mirror.ts';
+import { Mirror, type MirrorOptions } from './mirror.ts';
 import { CanaryOverlay } from './releases.ts';
 
 /** `name` is the node name by which canaries select this renderer. */
 export const openReleasedKeys =
-  (client: EtcdClient, name: string): OpenKeys =>
+  (client: EtcdClient, name: string, hold?: MirrorOptions['hold']): OpenKeys =>
   (log, options) =>
-    new ReleasedMirror(client, log, { ...options, name });
+    new ReleasedMirror(client, log, { ...options, name, hold });
 
 class ReleasedMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;
 
-  constructor(client: EtcdClient, log: Logger, options: { watch: boolean; name: string }) {
+  constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { name: string }) {
     super(client, log, options);
     this.releases = new CanaryOverlay(client, this, options.name, log);
   }

@@ -18,10 +18,10 @@ export class StoredKeys {
   }
 
   /** Returns undefined if the tree does not change. */
-  set(key: string, value: KeyValueText): Change | undefined {
+  set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
     const hidden = this.#hiddenWith(key);
-    if (hidden === undefined) return this.#tree.set(key, value);
-    hidden.set(key, value);
+    if (hidden === undefined) return this.#tree.set(key, value, isHeld);
+    if (!isHeld) hidden.set(key, value);
     return undefined;
   }
 

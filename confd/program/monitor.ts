@@ -4,6 +4,7 @@
  */
 import type { RequestListener } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { formatHoldMetrics, type HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -24,6 +25,8 @@ export interface StatusReport {
   trouble?: string | undefined;
   /** Missing in the report of version 0.2.0. */
   readers?: Readers;
+  /** Present while expired instances are held. */
+  holds?: readonly HoldStatus[];
 }
 
 /** The part of the renderer that the monitor uses. */
@@ -34,6 +37,7 @@ export interface Watched {
   readonly trouble?: string | undefined;
   readonly freshness?: Freshness | undefined;
   readonly retainedKeys?: number;
+  readonly holds?: readonly HoldStatus[] | undefined;
   readonly definitionErrors: readonly { file: string; message: string }[];
 }
 
@@ -187,7 +191,8 @@ export class Monitor {
     const resources = this.#watched?.status() ?? [];
     const files = (this.#watched?.definitionErrors ?? []).map(({ file, message }) => ({ file, error: message }));
     const revision = Math.max(0, ...resources.map((resource) => resource.revision));
-    return { revision, resources, files, trouble: this.#watched?.trouble, readers: this.#readers() };
+    const { trouble, holds = [] } = this.#watched ?? {};
+    return { revision, resources, files, trouble, readers: this.#readers(), ...(holds.length > 0 && { holds }) };
   }
 
   #readers(): Readers {
@@ -214,7 +219,8 @@ export class Monitor {
     if (path === '/health') return json(200, reportHealth(url, this.#readers(), this.#watched?.trouble));
     if (path === '/status') return json(200, this.#report());
     if (path === '/metrics') {
-      const text = `${await this.#registry.metrics()}\n${formatFreshnessMetrics(this.#readers())}`;
+      const readers = formatFreshnessMetrics(this.#readers()) + formatHoldMetrics(this.#watched?.holds ?? []);
+      const text = `${await this.#registry.metrics()}\n${readers}`;
       return { status: 200, type: this.#registry.contentType, text };
     }
     if (path !== '/ready')

@@ -2,9 +2,12 @@
  * Opens the key sources for the backends in the settings: parses the addresses of nodes, assigns credentials and
  * creates the client of the store.
  */
+import { join } from 'node:path';
 import type { RedisOptions } from 'ioredis';
 import type { EtcdClient } from '../../client/api.ts';
 import { Client } from '../../client/client.ts';
+import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
+import { catalogFile } from '../../client/holds/catalog-storage.ts';
 import { type Credentials, currentPassword } from '../../client/login.ts';
 import { agentName } from '../../client/own-name.ts';
 import type { TlsOptions } from '../../client/tls.ts';
@@ -192,6 +195,16 @@ function withRedisPassword(settings: Settings): Settings {
   return { ...settings, clientKey: undefined, password: password ?? clientKey };
 }
 
+/** A single run has seen no instance before, and a dry run must not change the state of a real one. */
+function holdOptions({ onetime, noop, maxHoldMs: maxMs, holdProbes, stateDir }: Settings): HoldOptions {
+  if (onetime || maxMs === 0) return { maxMs: 0 };
+  return {
+    maxMs,
+    probe: holdProbes ? undefined : false,
+    storage: noop ? undefined : catalogFile(join(stateDir, 'catalog.json')),
+  };
+}
+
 /** Opens the backends. Rejects with a {@link UsageError}, or with a {@link BackendError} if the SRV lookup fails. */
 export async function openBackends(
   given: Settings,
@@ -221,9 +234,10 @@ export async function openBackends(
     const client = (world.client ?? own)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;
+    const hold = holdOptions(settings);
     // Only a renderer that tells what it runs can try a release for others.
-    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName);
-    return (log, watch) => new Mirror(client, log, watch);
+    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold);
+    return (log, options) => new Mirror(client, log, { ...options, hold });
   };
   const opened: OpenKeys[] = [];
   for (const kind of backends) opened.push(await open(kind));

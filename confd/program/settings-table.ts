@@ -111,6 +111,24 @@ const FILES_AND_KEYS = {
   'log-format': { ...oneOf('json', LOG_FORMATS, 'log format (default json)'), key: 'log_format' },
 };
 
+const OUTAGE_PROTECTION = {
+  'state-dir': {
+    ...string('DIR', 'directory in which to save the last known service instances (default <confdir>/.state)'),
+    key: 'state_dir',
+  },
+  'max-hold': {
+    initial: 0,
+    parse: parseSeconds,
+    takes: 'DURATION',
+    help: 'how long to hold expired instances; 0 turns holds off (default 24h, or 5m with --no-hold-probes)',
+    key: 'max_hold',
+  },
+  'no-hold-probes': {
+    ...toggle('hold expired instances without checking that they accept connections'),
+    key: 'no_hold_probes',
+  },
+};
+
 const KEY_SOURCES = {
   backend: strings(
     'NAME',
@@ -168,11 +186,19 @@ const IGNORED: object = Object.fromEntries(
   Object.keys(IGNORED_SETTINGS).map((name) => [name, { ...string('TEXT', ''), key: name.replaceAll('-', '_') }]),
 );
 
-export const SETTINGS = { ...OPERATION, ...FILES_AND_KEYS, ...KEY_SOURCES, ...CREDENTIALS, ...IGNORED };
+export const SETTINGS = {
+  ...OPERATION,
+  ...FILES_AND_KEYS,
+  ...OUTAGE_PROTECTION,
+  ...KEY_SOURCES,
+  ...CREDENTIALS,
+  ...IGNORED,
+};
 
 const SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>>>>> = {
   Operation: OPERATION,
   'Files and keys': FILES_AND_KEYS,
+  'Outage protection': OUTAGE_PROTECTION,
   'Key sources': KEY_SOURCES,
   Credentials: CREDENTIALS,
 };

@@ -69,6 +69,11 @@ export interface Settings {
   publish: 'none' | 'state' | 'output';
   /** Name of this host in the published keys. */
   nodeName: string;
+  /** Where the renderer keeps the instances that it has seen. */
+  stateDir: string;
+  /** Undefined for the default. */
+  maxHoldMs: number | undefined;
+  holdProbes: boolean;
   logLevel: LogLevel;
   logFormat: LogFormat;
   /** Settings that have no effect, one sentence each. */
@@ -233,6 +238,9 @@ export async function readSettings(argv: readonly string[], environment: Environ
     allowedHosts: values['allow-host'],
     publish: values.publish,
     nodeName: values['node-name'] || hostname(),
+    stateDir: values['state-dir'] || `${values.confdir}/.state`,
+    maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
+    holdProbes: !values['no-hold-probes'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     warnings: listWarnings(flags, backends),

@@ -38,7 +38,9 @@ export class OpeningRender {
     this.#tree = tree;
     this.#keys = keys;
     this.#item = item;
-    this.#reader = new Reader(tree, resource.prefix, readableScopes(resource), (key, value) => this.#open(key, value));
+    this.#reader = new Reader(tree, resource.prefix, readableScopes(resource), (key, value) =>
+      this.#open(key, value),
+    ).withHeld(resource.holds);
   }
 
   /** Everything that the runs have read, even if they failed. */
@@ -104,7 +106,9 @@ export class OpeningRender {
     this.#sealedKey ??= key;
     try {
       const onOpened = () => {
-        this.#sealedReader ??= new Reader(this.#tree, this.#resource.prefix, readableScopes(this.#resource));
+        this.#sealedReader ??= new Reader(this.#tree, this.#resource.prefix, readableScopes(this.#resource)).withHeld(
+          this.#resource.holds,
+        );
       };
       return this.#keys?.open(value, onOpened) ?? value;
     } catch (error) {

@@ -261,6 +261,10 @@ export class Renderer {
     return this.#mirror?.retainedKeys ?? 0;
   }
 
+  get holds(): KeySource['holds'] {
+    return this.#mirror?.holds;
+  }
+
   /** Why the files may be out of date although they are in sync; undefined if they are not. */
   get trouble(): string | undefined {
     return this.#mirror?.trouble ?? this.#options.keyFile?.trouble;

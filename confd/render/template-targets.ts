@@ -242,7 +242,7 @@ export class TemplateTargets implements KeyReader {
   /** Adds and removes targets to match the names below the path. Returns false if that would exceed a limit. */
   #expand(tree: KeyTree, revision: number, index: KeyIndex): boolean {
     const { forEach = '', prefix, dest } = this.resource;
-    const reader = new Reader(tree, prefix, readableScopes(this.resource));
+    const reader = new Reader(tree, prefix, readableScopes(this.resource)).withHeld(this.resource.holds);
     const names = new Set(reader.list(forEach, false));
     index.set(this, reader.reads);
     const present = [...new Set([...this.#units.keys(), ...this.#listed!])];

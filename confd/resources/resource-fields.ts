@@ -94,6 +94,7 @@ export const Template = z.object({
   create_dest_dirs: z.boolean().default(true),
   backup: backup.default(0),
   min_keys: z.int().min(0).default(0),
+  hold: z.boolean().default(true),
   max_shrink: share.optional(),
   check_cmd: command.optional(),
   check_cmd_timeout: duration.default(30_000),

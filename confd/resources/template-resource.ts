@@ -57,6 +57,8 @@ export interface TemplateResource {
   readonly backups: number;
   /** Minimum number of keys in each scope. With fewer, nothing is written. */
   readonly minKeys: number;
+  /** Whether the template sees held instances. */
+  readonly holds: boolean;
   /** Maximum share of its bytes that a file may lose at once. */
   readonly maxShrink: number;
   /** The output must be valid in this format. */
@@ -319,6 +321,7 @@ class ResourceFile {
       createFolders: own.create_dest_dirs,
       backups: own.backup,
       minKeys: own.min_keys,
+      holds: own.hold,
       maxShrink: own.max_shrink ?? 1,
       outputFormat: this.#outputFormat(own.output_format),
       checkCommand: own.check_cmd,

@@ -48,12 +48,12 @@ export function guardCount({ maxShrink }: TemplateResource, present: number, lea
 const countKeys = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
 
 /** Throws if a scope has fewer keys than required. */
-export function guardKeys({ minKeys, scopes, variables }: TemplateResource, tree: KeyTree): void {
+export function guardKeys({ minKeys, scopes, variables, holds }: TemplateResource, tree: KeyTree): void {
   if (minKeys === 0) return;
   if (scopes.length === 0) throw new GuardError(`min_keys requires ${countKeys(minKeys)}, but "keys" lists no paths`);
   for (const scope of scopes) {
     let found = 0;
-    for (const _key of tree.keysUnder(scope)) if (++found === minKeys) break;
+    for (const key of tree.keysUnder(scope)) if ((holds || !tree.node(key)!.isHeld) && ++found === minKeys) break;
     // Variables are also selected by their names.
     found += variables?.filter((key) => !inScope(scope, key) && selectsVariable(scope, key)).length ?? 0;
     if (found < minKeys)

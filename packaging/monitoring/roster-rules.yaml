@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: The {{ $labels.reader }} reader on {{ $labels.instance }} cannot confirm that its data is current
           description: The reader is using its last known state and may be missing changes. Check its /health endpoint and log for the cause.
+      - alert: RosterExpiredInstancesHeld
+        expr: roster_reader_held_instances > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is holding expired instances of {{ $labels.service }} (count: {{ $value }})"
+          description: Their agents cannot reach the store, so their health checks have no effect. Reconnect the agents, or run `rosterctl service forget`.
       - alert: RosterKeysRetained
         expr: roster_confd_retained_keys > 0
         for: 5m

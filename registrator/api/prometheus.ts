@@ -19,7 +19,8 @@ export function prometheusTargets(catalog: Catalog): Hono {
     // Prometheus keeps its targets when the answer is not 200.
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
-    const found = [...catalog.all()].filter(
+    await catalog.demand(service);
+    const found = catalog.all(
       ({ name, port, protocol, tags }) =>
         port !== 0 &&
         protocol === 'tcp' &&

@@ -1,68 +1,88 @@
 /**
- * The instances of all nodes, mirrored from the store. While the store is unavailable, the catalog is stale and stays as
- * it was.
+ * The instances of all nodes, mirrored from the store, and those that are held. While the store is unavailable, the
+ * catalog is stale and stays as it was.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
+import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import type { HoldStatus } from '../../client/holds/report.ts';
 import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
-import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
+import { type MirrorClient, mirror, type TailOptions } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
-import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
-import { InvalidRecord } from '../../model/invalid-record.ts';
-import type { Instance } from '../../model/services/instance.ts';
-import { readInstance } from '../../model/services/layout.ts';
+import type { Settled } from '../../model/holds/catalog-state.ts';
+import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
+import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { addressHex } from '../dns/address-hex.ts';
-import { dnsLabel } from '../write/layouts.ts';
+import { dnsLabel, type Layout } from '../write/layouts.ts';
 
-/** A service with the revisions of the store that created and last changed its key. */
-export interface Listed extends Instance {
-  readonly created: number;
-  readonly modified: number;
-}
+export type Listed = CatalogInstance;
 
-/** Called after a change of one service. `before` or `after` is undefined if the service came or left. */
-export type CatalogListener = (before: Listed | undefined, after: Listed | undefined, revision: number) => void;
+/** Called with the changes of one batch. `revision` stays the same if only a hold has changed. */
+export type CatalogListener = (settled: Settled, revision: number) => void;
 
 export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgress'>>;
+export type CatalogRoot = Pick<Layout, 'root' | 'isImplicit'>;
 
 /** Longest wait in {@link Catalog.listed} before it looks again, in milliseconds. */
 const LISTED_CHECK_MS = 60_000;
+/** The saved catalog can be old, so the store gets this long to answer first. */
+const SAVED_DELAY_MS = 500;
 
 export class Catalog {
   readonly #client: CatalogStore;
-  /** The prefix of the keys. */
+  /** The prefix whose read permission a caller needs. */
   readonly root: string;
+  readonly #roots: readonly CatalogRoot[];
   readonly #log: Logger;
   readonly #tracker: FreshnessTracker;
+  readonly #reader: CatalogReader;
   readonly #stop = new AbortController();
-  readonly #byKey = new Map<string, Listed>();
   /** By the name as a {@link dnsLabel}. */
-  readonly #byLabel = new Map<string, Set<Listed>>();
+  readonly #byLabel = new Map<string, Set<InstanceList>>();
   /** By address as {@link addressHex}. */
   readonly #byAddress = new Map<string, Set<Listed>>();
   readonly #skipped = new SkippedKeys((skipped) => this.#log.warn(skipped, 'invalid service record skipped'));
+  /** By root, once it has been listed or denied. */
+  readonly #revisions = new Map<string, number>();
   #running: Promise<void> | undefined;
   #revision = 0;
   #firstRevision = 0;
   readonly #listeners: CatalogListener[] = [];
   readonly #waiting = new Set<() => void>();
 
-  /** `root` belongs to a layout that {@link readInstance} can read. */
-  constructor(client: CatalogStore, root: string, log: Logger) {
+  /** The roots belong to `address` or `json` layouts, whose instances are merged. */
+  constructor(
+    client: CatalogStore,
+    roots: string | readonly CatalogRoot[],
+    log: Logger,
+    { hold = {} }: { hold?: HoldOptions } = {},
+  ) {
     this.#client = client;
-    this.root = root;
+    this.#roots = typeof roots === 'string' ? [{ root: roots }] : roots;
+    this.root = this.#roots.find(({ isImplicit }) => !isImplicit)!.root;
     this.#log = log;
     this.#tracker = trackFreshness('catalog', log);
+    this.#reader = new CatalogReader(hold, {
+      client,
+      tracker: this.#tracker,
+      log,
+      mergesLayouts: true,
+      guardMs: Math.min(GUARD_MS, hold.maxMs ?? GUARD_MS),
+      onChange: (settled) => this.#publish(settled),
+    });
   }
 
   /** Undefined before {@link start}. */
   get freshness(): Freshness | undefined {
     return this.#running && this.#tracker.freshness;
+  }
+
+  get holds(): HoldStatus[] {
+    return this.#reader.holds;
   }
 
   /** The revision of the store that the copy shows; 0 before the first list. */
@@ -111,20 +131,31 @@ export class Catalog {
     await this.after(revision - 1, timeoutMs, signal);
   }
 
+  /** Must be called when a client asks for a service, or for all. The answer waits for the promise, if there is one. */
+  demand(name?: string): Promise<void> | undefined {
+    return this.#reader.demand(name === undefined ? undefined : this.#listsNamed(name));
+  }
+
   async close(): Promise<void> {
     this.#stop.abort();
     this.#tracker.close();
     for (const end of this.#waiting) end();
-    await this.#running;
+    await Promise.all([this.#reader.close(), this.#running]);
   }
 
-  all(): Iterable<Listed> {
-    return this.#byKey.values();
+  /** Held instances fill the list of each filter separately, so a caller that filters must do it here. */
+  all(filter?: InstanceFilter): Listed[] {
+    return this.#reader.state.lists().flatMap((list) => list.select(filter));
   }
 
   /** Returns the services with this name, which is compared as DNS does. */
-  named(name: string): Iterable<Listed> {
-    return this.#byLabel.get(dnsLabel(name)) ?? [];
+  named(name: string, filter?: InstanceFilter): Listed[] {
+    return this.#listsNamed(name).flatMap((list) => list.select(filter));
+  }
+
+  /** Returns the usable instances of a service, with the guard for those that have no marker. */
+  guarded(name: string, filter: InstanceFilter): Listed[] {
+    return this.#reader.state.lists(name).flatMap((list) => list.guarded(filter));
   }
 
   /** Returns the services at this address, which is given as {@link addressHex}. */
@@ -132,73 +163,74 @@ export class Catalog {
     return this.#byAddress.get(hex) ?? [];
   }
 
+  #listsNamed(name: string): InstanceList[] {
+    return [...(this.#byLabel.get(dnsLabel(name)) ?? [])];
+  }
+
   async #run(): Promise<void> {
-    const options = { signal: this.#stop.signal, tracker: this.#tracker };
-    for await (const update of mirror(this.#client, prefixRange(this.root), options)) {
-      const { revision } = update;
-      if (update.kind === 'list') this.#replace(update.kvs, revision);
-      else if (update.kind === 'events') {
-        for (const { type, kv } of update.events) this.#apply(kv, type === EventType.values.DELETE, revision);
-        this.#advance(revision);
-      } else if (revision > this.#revision) this.#advance(revision);
+    const saved = await this.#reader.load(({ prefix }) => this.#roots.some(({ root }) => root === prefix));
+    await Promise.all([...this.#roots.map((root) => this.#follow(root)), saved && this.#serveSaved(saved)]);
+  }
+
+  async #serveSaved(revision: number): Promise<void> {
+    await this.after(0, SAVED_DELAY_MS, this.#stop.signal);
+    if (this.#revision > 0 || this.#stop.signal.aborted) return;
+    this.#log.warn(
+      { confirmedAt: this.#tracker.freshness.confirmedAt },
+      'serving the saved catalog until the store responds',
+    );
+    this.#advance(revision);
+  }
+
+  async #follow({ root, isImplicit }: CatalogRoot): Promise<void> {
+    const onDenied = (): number => {
+      this.#reader.deleteAll(root);
+      this.#noteRevision(root, 0);
+      return DENIED_RETRY_MS;
+    };
+    const options: TailOptions = {
+      signal: this.#stop.signal,
+      tracker: this.#tracker,
+      source: root,
+      ...(isImplicit && { onDenied }),
+    };
+    for await (const update of mirror(this.#client, prefixRange(root), options)) {
+      if (update.kind !== 'progress') this.#reader.apply(root, root, update, this.#skipped);
+      const known = update.kind === 'progress' ? (this.#revisions.get(root) ?? 0) : 0;
+      this.#noteRevision(root, Math.max(update.revision, known));
     }
   }
 
-  #replace(kvs: readonly KeyValue[], revision: number): void {
-    const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
-    for (const key of this.#byKey.keys()) if (!listed.has(key)) this.#set(key, undefined, revision);
-    this.#skipped.retain(listed);
-    for (const kv of kvs) this.#apply(kv, false, revision);
-    if (this.#firstRevision === 0) this.#firstRevision = revision;
-    this.#advance(revision);
+  #noteRevision(root: string, revision: number): void {
+    this.#revisions.set(root, revision);
+    const newest = Math.max(...this.#revisions.values());
+    if (this.#revisions.size === this.#roots.length && newest > 0) this.#advance(newest);
   }
 
   #advance(revision: number): void {
     this.#revision = revision;
-    this.#skipped.flush();
+    this.#publish(this.#reader.settle());
+    this.#firstRevision ||= revision;
     for (const end of this.#waiting) end();
   }
 
-  #apply(kv: KeyValue, deleted: boolean, revision: number): void {
-    const key = byteStringToUtf8(kv.key);
-    const read = deleted
-      ? undefined
-      : readInstance(key.slice(this.root.length), Buffer.from(kv.value).toString('utf8'));
-    this.#skipped.set(key, read instanceof InvalidRecord ? read.reason : undefined);
-    const revisions = { created: kv.create_revision, modified: kv.mod_revision };
-    this.#set(
-      key,
-      read === undefined || read instanceof InvalidRecord ? undefined : { ...read.instance, ...revisions },
-      revision,
-    );
-  }
-
-  #set(key: string, instance: Listed | undefined, revision: number): void {
-    const before = this.#byKey.get(key);
-    if (before !== undefined) {
-      take(this.#byLabel, dnsLabel(before.name), before);
-      take(this.#byAddress, addressHex(before.ip), before);
-      this.#byKey.delete(key);
+  #publish(settled: Settled): void {
+    for (const list of settled.lists) (list.instances.size > 0 ? put : take)(this.#byLabel, dnsLabel(list.name), list);
+    for (const [before, after] of settled.changes) {
+      if (before !== undefined) take(this.#byAddress, addressHex(before.ip), before);
+      if (after !== undefined) put(this.#byAddress, addressHex(after.ip), after);
     }
-    if (instance !== undefined) {
-      this.#byKey.set(key, instance);
-      put(this.#byLabel, dnsLabel(instance.name), instance);
-      put(this.#byAddress, addressHex(instance.ip), instance);
-    }
-    // Most services are unchanged when the list is read again.
-    if (this.#firstRevision === 0 || isDeepStrictEqual(before, instance)) return;
-    for (const listener of this.#listeners) listener(before, instance, revision);
+    if (this.#firstRevision === 0 || settled.lists.length === 0) return;
+    for (const listener of this.#listeners) listener(settled, this.#revision);
   }
 }
 
-function put(index: Map<string, Set<Listed>>, key: string, instance: Listed): void {
-  const found = index.get(key);
-  if (found === undefined) index.set(key, new Set([instance]));
-  else found.add(instance);
+function put<T>(index: Map<string, Set<T>>, key: string, item: T): void {
+  index.set(key, (index.get(key) ?? new Set<T>()).add(item));
 }
 
-function take(index: Map<string, Set<Listed>>, key: string, instance: Listed): void {
+function take<T>(index: Map<string, Set<T>>, key: string, item: T): void {
   const found = index.get(key);
-  found?.delete(instance);
+  found?.delete(item);
   if (found?.size === 0) index.delete(key);
 }

@@ -1,5 +1,6 @@
 /** Flags for the API over which programs register services, and for the ways to find services: DNS and xDS. */
 import { type Command, InvalidArgumentError } from 'commander';
+import { parseDuration } from '../../lib/flags/duration.ts';
 import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../lib/http/address.ts';
 import { type ApiSources, apiSources } from '../consul/agent/sources.ts';
 import type { TlsFlags } from './server-tls.ts';
@@ -15,6 +16,8 @@ export interface ApiFlags extends TlsFlags {
   dnsListen?: TcpAddress;
   dnsDomain: string;
   xdsListen?: TcpAddress;
+  maxHold?: number;
+  holdProbes?: boolean;
 }
 
 export function addApiFlags(command: Command): Command {
@@ -42,6 +45,13 @@ export function addApiFlags(command: Command): Command {
       keyPrefix,
     )
     .option('--consul-kv-writes', 'allow unauthenticated writes through the Consul KV API')
+    .optionsGroup('Outage protection for DNS, xDS and the API:')
+    .option(
+      '--max-hold <time>',
+      'how long to hold expired instances; 0 turns holds off (default: 24h, or 5m with --no-hold-probes)',
+      holdDuration,
+    )
+    .option('--no-hold-probes', 'hold expired instances without checking that they accept connections')
     .optionsGroup('DNS:')
     .option('--dns-listen <address>', 'serve DNS for the service catalog on this port or host:port', listenAddress)
     .option('--dns-domain <domain>', 'DNS domain, as in NAME.service.<domain>', domainName, 'roster')
@@ -62,6 +72,12 @@ export function addApiFlags(command: Command): Command {
 /** Undefined without `--api`. */
 export function sourcesOfApi({ api, apiCommands = false, stateDir }: ApiFlags): ApiSources | undefined {
   return api === undefined ? undefined : apiSources(stateDir, apiCommands);
+}
+
+function holdDuration(text: string): number {
+  const ms = parseDuration(text);
+  if (ms === undefined) throw new InvalidArgumentError('Expected a duration such as 30m, or 0.');
+  return ms;
 }
 
 function apiAddress(text: string): ListenAddress {

@@ -1,6 +1,9 @@
 /** Opens the agent's servers: endpoints for operators, the API, and DNS. */
+import { join } from 'node:path';
 import { Hono } from 'hono';
 import type { Client } from '../../client/client.ts';
+import { catalogFile } from '../../client/holds/catalog-storage.ts';
+import { probeAnyAddress } from '../../client/holds/prober.ts';
 import type { Credentials } from '../../client/login.ts';
 import type { Readers } from '../../client/mirror/report.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -37,7 +40,9 @@ export interface ServerFlags extends TlsFlags {
   dnsListen?: TcpAddress;
   dnsDomain: string;
   xdsListen?: TcpAddress;
-  layout?: string[];
+  stateDir?: string;
+  maxHold?: number;
+  holdProbes?: boolean;
   consulKv?: string;
   consulKvWrites?: boolean;
 }
@@ -65,7 +70,7 @@ export async function openServers(
   options: AgentOptions,
   parts: ServerParts,
 ): Promise<() => Promise<void>> {
-  const { listen, api = [], allowHost = [], hostname, dnsListen, dnsDomain, xdsListen, layout } = flags;
+  const { listen, api = [], allowHost = [], hostname, dnsListen, dnsDomain, xdsListen } = flags;
   const { agent, api: sources, store, log } = parts;
   const tls = tlsOf('api', flags);
   const xdsTls = tlsOf('xds', flags);
@@ -75,7 +80,7 @@ export async function openServers(
   const callers = new Callers(store, { connect: parts.connect, requireToken: flags.apiRequireToken ?? false });
   const kv = makeKv(flags, options, parts, waits, callers);
   const open: OpenServer[] = [];
-  const catalog = makeCatalog(layout, options, store, log);
+  const catalog = makeCatalog(flags, options, store, log);
   const close = async (): Promise<void> => {
     await Promise.all([...open.map((server) => server.close()), catalog?.close(), kv?.close()]);
     callers.close();
@@ -104,7 +109,7 @@ export async function openServers(
   if (listen !== undefined) {
     const app = new Hono()
       .route('/', guard)
-      .route('/', endpoints(agent, { queries, xds, readers }))
+      .route('/', endpoints(agent, { queries, xds, readers, holds: () => catalog?.holds ?? [] }))
       .route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
@@ -167,14 +172,16 @@ function makeKv(
   return openKv(store, { prefix, node, anyoneWrites, callers, log, waits });
 }
 
-/** The copy reads the first `json` layout, which has all details, or else the first `address` layout. */
+/** The catalog merges the first `json` layout and the first `address` layout. */
 function makeCatalog(
-  names: readonly string[] = ['address'],
-  { layouts = [] }: AgentOptions,
+  { stateDir, maxHold: maxMs, holdProbes = true }: ServerFlags,
+  { layouts = [], allowLinkLocalChecks }: AgentOptions,
   store: CatalogStore | undefined,
   log: Logger,
 ): Catalog | undefined {
-  const place = (kind: string): number => names.findIndex((name) => name.split(':', 1)[0] === kind);
-  const layout = layouts[place('json')] ?? layouts[place('address')];
-  return layout === undefined || store === undefined ? undefined : new Catalog(store, layout.root, log);
+  const roots = ['json', 'address'].flatMap((kind) => layouts.find((layout) => layout.kind === kind) ?? []);
+  if (roots.length === 0 || store === undefined) return undefined;
+  const probe = holdProbes && (allowLinkLocalChecks ? probeAnyAddress : undefined);
+  const storage = stateDir === undefined ? undefined : catalogFile(join(stateDir, 'catalog.json'));
+  return new Catalog(store, roots, log, { hold: { maxMs, probe, storage } });
 }

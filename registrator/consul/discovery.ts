@@ -49,9 +49,9 @@ export function discoveryRoutes(catalog: Catalog, waits = new Waits()): Hono {
   const named = (context: Context): Listed[] => {
     const name = context.req.param('name');
     const tags = context.req.queries('tag') ?? [];
-    const found = context.req.query('node-meta') === undefined ? catalog.named(name!) : none;
-    return ordered(found).filter(
-      (instance) => instance.name === name && tags.every((tag) => instance.tags.includes(tag)),
+    if (context.req.query('node-meta') !== undefined) return [];
+    return ordered(
+      catalog.named(name!, (instance) => instance.name === name && tags.every((tag) => instance.tags.includes(tag))),
     );
   };
   const onNode = (context: Context): Listed[] =>
@@ -72,10 +72,11 @@ export function discoveryRoutes(catalog: Catalog, waits = new Waits()): Hono {
     catalog.start();
     await catalog.after(0, LIST_WAIT_MS, signal);
     if (catalog.revision === 0) return context.text('No cluster leader', 500);
+    await catalog.demand(context.req.param('name'));
     if (index > 0) {
       await waits.during(async () => {
         const endMs = performance.now() + waitMs;
-        await catalog.reach(index, Math.min(waitMs, LIST_WAIT_MS), signal);
+        if (index > indexes.of(topic)) await catalog.reach(index, Math.min(waitMs, LIST_WAIT_MS), signal);
         await indexes.after(topic, index, endMs - performance.now(), signal);
       });
     }

@@ -66,7 +66,7 @@ export function externalRoutes({ client, catalog, layouts, callers }: ExternalPa
   const known = async (node: string, id: string | undefined): Promise<Service[]> => {
     catalog.start();
     await catalog.after(0, COPY_WAIT_MS);
-    const found = [...catalog.all()].filter((one) => nodeOf(one) === node);
+    const found = catalog.all().filter((one) => nodeOf(one) === node);
     const wanted = found.filter((one) => id === undefined || one.id === id || one.id.startsWith(`${node}:${id}:`));
     return wanted.map((one) => ({ ...one, origin: originOf(node) }));
   };

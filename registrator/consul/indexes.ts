@@ -16,12 +16,16 @@ export class Indexes {
   /** When a service last lost all its instances. Services that are not there have this index. */
   #lastGone = 0;
   #latest = 0;
-  #latestRevision = 0;
   readonly #waiting = new Map<Topic, Set<() => void>>();
 
   constructor(catalog: Catalog) {
     this.#catalog = catalog;
-    catalog.onChange((before, after, revision) => this.#note(before, after, revision));
+    catalog.onChange(({ changes }, revision) => {
+      if (changes.length === 0) return;
+      // A hold changes without a new revision, and a restored store counts from a lower one. Both must wake readers.
+      this.#latest = Math.max(revision, this.#latest + 1, catalog.firstRevision + 1);
+      for (const [before, after] of changes) this.#note(before, after);
+    });
   }
 
   /** Clients take the index 0 for an error. */
@@ -46,14 +50,10 @@ export class Indexes {
     if (waiting.size === 0 && this.#waiting.get(topic) === waiting) this.#waiting.delete(topic);
   }
 
-  #note(before: Listed | undefined, after: Listed | undefined, revision: number): void {
+  #note(before: Listed | undefined, after: Listed | undefined): void {
     const { name } = (after ?? before)!;
     const topics: Topic[] = ['everything', `service/${name}`];
     if (!isDeepStrictEqual(registration(before), registration(after))) topics.push('registrations');
-    // A store that was restored from a backup counts from a lower revision, but its changes must wake readers, too.
-    const last = Math.max(this.#latest, this.#catalog.firstRevision);
-    if (revision !== this.#latestRevision) this.#latest = Math.max(revision, last + 1);
-    this.#latestRevision = revision;
     for (const topic of topics) this.#changed.set(topic, this.#latest);
     if (after === undefined && this.#isMissing(`service/${name}`)) {
       this.#lastGone = this.#latest;
@@ -66,13 +66,21 @@ export class Indexes {
   #isMissing(topic: Topic): boolean {
     if (!topic.startsWith('service/')) return false;
     const name = topic.slice('service/'.length);
-    return ![...this.#catalog.named(name)].some((instance) => instance.name === name);
+    return !this.#catalog.named(name).some((instance) => instance.name === name);
   }
 }
 
 /** What does not change with the health of the service. */
 function registration(instance: Listed | undefined): object | undefined {
   if (instance === undefined) return undefined;
-  const { state: _state, weight: _weight, host: _host, created: _created, modified: _modified, ...rest } = instance;
+  const {
+    state: _state,
+    weight: _weight,
+    host: _host,
+    created: _created,
+    modified: _modified,
+    held: _held,
+    ...rest
+  } = instance;
   return rest;
 }

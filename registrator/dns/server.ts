@@ -44,8 +44,12 @@ export async function serveDns(
     }
     const limit = new RateLimit();
     udp.on('message', (bytes, client) => {
-      const response = answerDatagram(bytes, zone, () => limit.allows(client.address), counts);
-      if (response !== undefined) udp.send(response, client.port, client.address, () => {});
+      const query = readQuery(bytes);
+      if (query === undefined) return;
+      whenPrepared(query, zone, () => {
+        const response = answerDatagram(query, zone, limit.allows(client.address), counts);
+        if (response !== undefined && tcp.listening) udp.send(response, client.port, client.address, () => {});
+      });
     });
     return {
       port: chosen,
@@ -58,11 +62,20 @@ export async function serveDns(
   }
 }
 
-function answerDatagram(bytes: Buffer, zone: Zone, isAllowed: () => boolean, counts: QueryCounts): Buffer | undefined {
-  const query = readQuery(bytes);
-  if (query === undefined) return undefined;
-  const allowed = isAllowed();
-  if (allowed) return answer(query, zone, 'udp', counts);
+/** Only the first query for a service can wait, which bounds the number of waiting queries. */
+function whenPrepared(query: Query | Buffer, zone: Zone, respond: () => void): void {
+  const pending = Buffer.isBuffer(query) ? undefined : zone.prepare(query.question.name);
+  if (pending === undefined) respond();
+  else void pending.then(respond);
+}
+
+function answerDatagram(
+  query: Query | Buffer,
+  zone: Zone,
+  isAllowed: boolean,
+  counts: QueryCounts,
+): Buffer | undefined {
+  if (isAllowed) return answer(query, zone, 'udp', counts);
   counts.add('udp', Buffer.isBuffer(query) ? undefined : query.question.type, 'LIMITED');
   // A client whose address is not forged can go on over TCP.
   return Buffer.isBuffer(query) ? undefined : writeTruncated(query);
@@ -101,10 +114,12 @@ function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: Qu
         socket.destroy();
         return;
       }
-      const response = answer(query, zone, 'tcp', counts);
-      const head = Buffer.alloc(2);
-      head.writeUInt16BE(response.length);
-      socket.write(Buffer.concat([head, response]));
+      whenPrepared(query, zone, () => {
+        const response = answer(query, zone, 'tcp', counts);
+        const head = Buffer.alloc(2);
+        head.writeUInt16BE(response.length);
+        socket.write(Buffer.concat([head, response]));
+      });
     }
   });
 }

@@ -11,7 +11,7 @@
 import { isIPv4 } from 'node:net';
 import type { Question } from 'dns-packet';
 import { isUsable } from '../../model/services/catalog.ts';
-import { type Instance, PROTOCOLS } from '../../model/services/instance.ts';
+import { type Instance, PROTOCOLS, type Protocol } from '../../model/services/instance.ts';
 import type { Catalog } from '../catalog/catalog.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { reverseHex } from './address-hex.ts';
@@ -58,6 +58,14 @@ export class Zone {
     this.#records = new RecordCache(this.#domain);
   }
 
+  /** Returns a promise if the answer for this name should wait, because held instances have not been probed yet. */
+  prepare(name: string): Promise<void> | undefined {
+    const suffix = `.service.${this.#domain}`;
+    const lower = name.toLowerCase();
+    if (!lower.endsWith(suffix)) return undefined;
+    return this.#catalog.demand(splitServiceName(lower.slice(0, -suffix.length).split('.')).name);
+  }
+
   /** Refuses every name outside of the domain, except for the addresses of services. */
   answer({ name: written, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): Reply {
     const name = written.toLowerCase();
@@ -92,25 +100,20 @@ export class Zone {
   }
 
   #service(labels: readonly string[]): Lookup | undefined {
-    const [first = '', second = ''] = labels;
-    const isSrvName = labels.length === 2 && first.startsWith('_') && second.startsWith('_');
-    const name = isSrvName ? first.slice(1) : labels.at(-1)!;
-    const tag = isSrvName ? second.slice(1) : labels.slice(0, -1).join('.');
-    const protocol = isSrvName ? PROTOCOLS.find((one) => one === tag) : undefined;
+    const { name, tag, protocol } = splitServiceName(labels);
     // A resolver that asks label by label stops at a name that does not exist, so the names above others must exist:
     // `_tcp` and `_TAG`, and `b.NAME` for the tag `a.b`.
-    let isAbove = labels.length === 1 && first.startsWith('_');
-    const found: Instance[] = [];
-    for (const instance of this.#catalog.named(name)) {
-      if (!isUsable(instance)) continue;
-      if (protocol !== undefined ? instance.protocol !== protocol : tag !== '' && !hasTag(instance, tag)) {
-        isAbove ||= instance.tags.some((one) => one.toLowerCase().endsWith(`.${tag}`));
-        continue;
-      }
-      found.push(instance);
-    }
+    const isAbove = (): boolean =>
+      (labels.length === 1 && labels[0]!.startsWith('_')) ||
+      this.#catalog.named(name, isUsable).some(({ tags }) => tags.some((one) => one.toLowerCase().endsWith(`.${tag}`)));
+    const found = this.#catalog.named(name, (instance) => {
+      return (
+        isUsable(instance) &&
+        (protocol !== undefined ? instance.protocol === protocol : tag === '' || hasTag(instance, tag))
+      );
+    });
     if (found.length > 0) return (type) => this.#serviceRecords(inRandomOrder(found), type);
-    return isAbove ? nothing : undefined;
+    return isAbove() ? nothing : undefined;
   }
 
   #serviceRecords(instances: readonly Instance[], type: string): Pick<Reply, 'answers' | 'additionals'> {
@@ -152,6 +155,14 @@ export class Zone {
     };
     return encodeRecord({ type: 'SOA', data }, owner);
   }
+}
+
+function splitServiceName(labels: readonly string[]): { name: string; tag: string; protocol: Protocol | undefined } {
+  const [first = '', second = ''] = labels;
+  const isSrvName = labels.length === 2 && first.startsWith('_') && second.startsWith('_');
+  if (!isSrvName) return { name: labels.at(-1)!, tag: labels.slice(0, -1).join('.'), protocol: undefined };
+  const tag = second.slice(1);
+  return { name: first.slice(1), tag, protocol: PROTOCOLS.find((one) => one === tag) };
 }
 
 function addressLookup(ip: string): Lookup {

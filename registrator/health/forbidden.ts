@@ -1,21 +1,10 @@
 /**
- * Addresses that health checks may not reach by default: link-local ones, and those where clouds serve a machine's
- * credentials. Checks can come from container labels, which must not make the agent send requests there.
+ * Resolves the hosts of health checks. Checks can come from container labels, which must not make the agent send requests
+ * to link-local or metadata addresses.
  */
 import { lookup } from 'node:dns/promises';
-import { BlockList, isIP, isIPv6 } from 'node:net';
-
-const forbidden = new BlockList();
-forbidden.addSubnet('169.254.0.0', 16);
-forbidden.addSubnet('fe80::', 10, 'ipv6');
-// Metadata services outside the link-local ranges: AWS (IPv6), Azure, Alibaba Cloud, Oracle Cloud.
-forbidden.addAddress('fd00:ec2::254', 'ipv6');
-for (const address of ['168.63.129.16', '100.100.100.200', '192.0.0.192']) forbidden.addAddress(address);
-
-/** Returns whether the address may be checked only with `--allow-link-local-checks`. */
-export function isForbidden(address: string): boolean {
-  return forbidden.check(address.replace(/%.*$/, ''), isIPv6(address) ? 'ipv6' : 'ipv4');
-}
+import { isIP } from 'node:net';
+import { isForbidden } from '../../lib/host/forbidden-address.ts';
 
 /** Resolves with the addresses to try for the host of a check, at least one. Rejects if all of them are forbidden. */
 export type Resolver = (host: string) => Promise<readonly string[]>;

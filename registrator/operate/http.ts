@@ -3,6 +3,7 @@
  * default, so the default address is loopback.
  */
 import { Hono } from 'hono';
+import { describeHolds, formatHoldMetrics, type HoldStatus } from '../../client/holds/report.ts';
 import {
   describeStale,
   formatFreshnessMetrics,
@@ -18,9 +19,13 @@ const REASON_CHARS_MAX = 1_000;
 
 export interface Observed extends ServerCounts {
   readonly readers?: (() => Readers) | undefined;
+  readonly holds?: (() => readonly HoldStatus[]) | undefined;
 }
 
-export function endpoints(agent: RunningAgent, { readers = () => ({}), ...counts }: Observed = {}): Hono {
+export function endpoints(
+  agent: RunningAgent,
+  { readers = () => ({}), holds = () => [], ...counts }: Observed = {},
+): Hono {
   let ready = false;
   void agent.ready.then(() => {
     ready = true;
@@ -29,8 +34,10 @@ export function endpoints(agent: RunningAgent, { readers = () => ({}), ...counts
   const metrics = agentMetrics(agent, counts);
   app.get('/health', (context) => {
     const { url } = context.req;
-    if (isVerbose(url)) return context.json(reportHealth(url, readers()));
-    const warning = describeStale(readers());
+    const held = holds();
+    const warning = [describeStale(readers()), describeHolds(held)].filter(Boolean).join('. ') || undefined;
+    if (isVerbose(url))
+      return context.json({ ...reportHealth(url, readers(), warning), ...(held.length > 0 && { holds: held }) });
     return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);
   });
   app.get('/ready', (context) => {
@@ -39,7 +46,7 @@ export function endpoints(agent: RunningAgent, { readers = () => ({}), ...counts
     return context.text(`${trouble === '' ? 'not all services are registered yet' : trouble}\n`, 503);
   });
   app.get('/metrics', async (context) => {
-    const text = `${await metrics.metrics()}\n${formatFreshnessMetrics(readers())}`;
+    const text = `${await metrics.metrics()}\n${formatFreshnessMetrics(readers())}${formatHoldMetrics(holds())}`;
     return context.body(text, 200, { 'content-type': metrics.contentType });
   });
   app.get('/services', (context) => {

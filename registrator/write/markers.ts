@@ -1,6 +1,6 @@
 /** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
 import type { CallOptions } from '../../client/api.ts';
-import { type MarkedInstance, type MarkerClient, MarkerWriter } from '../../client/discovery/marker-writer.ts';
+import { type MarkedInstance, type MarkerClient, MarkerWriter } from '../../client/holds/marker-writer.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';

@@ -3,40 +3,32 @@
  * while the store is away.
  */
 
-import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Catalog } from '../catalog/catalog.ts';
 import { localities } from './localities.ts';
 import type { Any } from './messages.ts';
 import { endpoints } from './resources.ts';
 
-/** How long to keep instances if over half of them disappear together, as the client library does. */
-const KEEP_MS = 60_000;
-
 /** Called when the endpoints of a service are known for the first time, and after each change. */
 export type AssignmentListener = (name: string) => void;
 
 interface Assignment {
   readonly listeners: Set<AssignmentListener>;
-  readonly guard: VanishGuard;
   usable: readonly Instance[];
   zones: ReadonlySet<string>;
   /** By the zone of the client. Clients in a zone without instances share the one of the zone ''. */
   readonly encoded: Map<string, Any>;
-  /** Gives up the instances that `guard` keeps. */
-  expiry: NodeJS.Timeout | undefined;
 }
 
 export class Assignments {
   readonly #catalog: Catalog;
   readonly #byName = new Map<string, Assignment>();
   readonly #changed = new Set<string>();
-  #closed = false;
 
   constructor(catalog: Catalog) {
     this.#catalog = catalog;
-    catalog.onChange((before, after) => {
-      for (const instance of [before, after]) if (instance !== undefined) this.#note(instance.name);
+    catalog.onChange(({ lists }) => {
+      for (const { name } of lists) this.#note(name);
     });
     void catalog.listed().then(() => {
       for (const name of this.#byName.keys()) this.#note(name);
@@ -51,15 +43,7 @@ export class Assignments {
   subscribe(name: string, listener: AssignmentListener): void {
     let assignment = this.#byName.get(name);
     if (assignment === undefined) {
-      const guard = new VanishGuard(KEEP_MS);
-      assignment = {
-        listeners: new Set(),
-        guard,
-        usable: [],
-        zones: new Set(),
-        encoded: new Map(),
-        expiry: undefined,
-      };
+      assignment = { listeners: new Set(), usable: [], zones: new Set(), encoded: new Map() };
       this.#byName.set(name, assignment);
       if (this.#catalog.revision > 0) this.#update(name, assignment);
     }
@@ -69,9 +53,7 @@ export class Assignments {
   unsubscribe(name: string, listener: AssignmentListener): void {
     const assignment = this.#byName.get(name);
     assignment?.listeners.delete(listener);
-    if (assignment?.listeners.size !== 0) return;
-    clearTimeout(assignment.expiry);
-    this.#byName.delete(name);
+    if (assignment?.listeners.size === 0) this.#byName.delete(name);
   }
 
   /**
@@ -95,8 +77,6 @@ export class Assignments {
   }
 
   close(): void {
-    this.#closed = true;
-    for (const { expiry } of this.#byName.values()) clearTimeout(expiry);
     this.#byName.clear();
   }
 
@@ -120,18 +100,12 @@ export class Assignments {
 
   /** Returns whether anything has changed for clients. */
   #update(name: string, assignment: Assignment): boolean {
-    const { guard, encoded } = assignment;
-    const nowMs = performance.now();
-    // DNS also finds a service by similar names.
-    const listed = [...this.#catalog.named(name)].filter(
-      (instance) => instance.name === name && instance.protocol === 'tcp' && instance.port !== 0,
-    );
-    const usable = guard.update(listed, nowMs).filter(({ weight }) => weight > 0);
-    clearTimeout(assignment.expiry);
-    const { nextMs } = guard;
-    if (nextMs !== undefined && !this.#closed) {
-      assignment.expiry = setTimeout(() => this.#note(name), Math.max(0, nextMs - nowMs)).unref();
-    }
+    const { encoded } = assignment;
+    // gRPC clients connect before they send a request, so the answer does not wait for the probes.
+    void this.#catalog.demand(name);
+    const usable = this.#catalog
+      .guarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)
+      .filter(({ weight }) => weight > 0);
     const before = encoded.get('');
     const after = endpoints(name, localities(usable, ''));
     if (before !== undefined && Buffer.compare(before.value, after.value) === 0) return false;

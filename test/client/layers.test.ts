@@ -1,8 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { VanishGuard } from '../../client/discovery/vanish-guard.ts';
 import { isOption, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
-import type { Instance } from '../../model/services/instance.ts';
 
 describe('the layers of a configuration', () => {
   const merge = (...layers: Record<string, string>[]) =>
@@ -40,61 +38,5 @@ describe('the layers of a configuration', () => {
       names: ['__proto__', 'constructor'],
       isAdmin: undefined,
     });
-  });
-});
-
-describe('instances that disappear', () => {
-  const instance = (id: string, state: Instance['state'] = 'up'): Instance => ({
-    name: 'web',
-    id,
-    ip: '10.0.0.1',
-    port: 80,
-    protocol: 'tcp',
-    weight: 1,
-    tags: [],
-    attrs: {},
-    addresses: {},
-    state,
-  });
-  const all = ['a', 'b', 'c', 'd'].map((id) => instance(id));
-  const idsOf = (instances: { id: string; held?: true }[]) =>
-    instances.map(({ id, held }) => (held ? `${id} held` : id)).join(' ');
-
-  it('are given up at once if they are half of them or fewer', () => {
-    const guard = new VanishGuard(1_000);
-    guard.update(all, 0);
-    expect([idsOf(guard.update(all.slice(1), 1)), idsOf(guard.update(all.slice(2), 2))]).toEqual(['b c d', 'c d']);
-  });
-
-  it('are kept if they are more, even one after the other, until their time is over or they are back', () => {
-    const guard = new VanishGuard(1_000);
-    guard.update(all, 0);
-    guard.update(all.slice(2), 0);
-    expect(idsOf(guard.update(all.slice(3), 500))).toBe('d a held b held c held');
-    expect(idsOf(guard.update([all[0]!, all[3]!], 600))).toBe('a d');
-    expect(idsOf(guard.update([], 700))).toBe('b held c held a held d held');
-    expect({ next: guard.nextMs, held: idsOf(guard.update([], 1_000)) }).toEqual({
-      next: 1_000,
-      held: 'c held a held d held',
-    });
-    expect({ last: idsOf(guard.update([], 1_700)), next: guard.nextMs }).toEqual({ last: '', next: undefined });
-  });
-
-  it('are given up when others come, if they are only one or two', () => {
-    const guard = new VanishGuard(1_000);
-    guard.update(all.slice(0, 2), 0);
-    const stopped = idsOf(guard.update([], 1));
-    const restarted = idsOf(guard.update([instance('new')], 2));
-    expect({ stopped, restarted }).toEqual({ stopped: 'a held b held', restarted: 'new' });
-  });
-
-  it('are not kept if they were draining', () => {
-    const guard = new VanishGuard(1_000);
-    guard.update(all, 0);
-    guard.update(
-      all.map(({ id }) => instance(id, 'draining')),
-      1,
-    );
-    expect(idsOf(guard.update([], 2))).toBe('');
   });
 });

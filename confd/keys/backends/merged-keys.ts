@@ -2,6 +2,7 @@
  * Merges several key sources. If several have the same key, the last one wins. Each source keeps its own tree, so that
  * a hidden value reappears when the key that hid it is deleted.
  */
+import type { HoldStatus } from '../../../client/holds/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, KeyTree } from '../key-tree.ts';
@@ -26,6 +27,10 @@ export class MergedKeys implements KeySource {
 
   get retainedKeys(): number {
     return this.#sources.reduce((sum, { retainedKeys }) => sum + retainedKeys, 0);
+  }
+
+  get holds(): HoldStatus[] {
+    return this.#sources.flatMap(({ holds }) => holds ?? []);
   }
 
   get trouble(): string | undefined {
@@ -86,10 +91,8 @@ export class MergedKeys implements KeySource {
   #merge(changes: readonly Change[]): void {
     const merged: Change[] = [];
     for (const { key } of changes) {
-      const value = this.#sources
-        .findLast((source) => source.tree.node(key)?.value !== undefined)
-        ?.tree.node(key)?.value;
-      const change = value === undefined ? this.tree.delete(key) : this.tree.set(key, value);
+      const node = this.#sources.findLast((source) => source.tree.node(key)?.value !== undefined)?.tree.node(key);
+      const change = node?.value === undefined ? this.tree.delete(key) : this.tree.set(key, node.value, node.isHeld);
       if (change !== undefined) merged.push(change);
     }
     if (merged.length === 0) return;

@@ -1,0 +1,101 @@
+/** Keeps a reader's catalog on disk, without slowing the reader down. */
+import { mkdir, readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { replaceFile } from '../../lib/host/replace-file.ts';
+import { readSavedCatalog, type SavedCatalog } from '../../model/holds/saved-catalog.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+
+const SAVE_INTERVAL_MS_MIN = 1_000;
+/** A large catalog is saved less often, so that saving takes at most this share of the time. */
+const SAVE_TIME_SHARE = 0.05;
+
+export interface CatalogStorage {
+  /** Resolves with undefined if nothing has been saved. */
+  load(): Promise<unknown>;
+  save(catalog: SavedCatalog): Promise<void>;
+}
+
+export function catalogFile(path: string): CatalogStorage {
+  return {
+    async load() {
+      try {
+        return JSON.parse(await readFile(path, 'utf8')) as unknown;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+        throw new Error(`${path}: ${error instanceof SyntaxError ? 'the file is not valid JSON' : messageOf(error)}`);
+      }
+    },
+    async save(catalog) {
+      await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+      await replaceFile(path, `${JSON.stringify(catalog)}\n`);
+    },
+  };
+}
+
+/** Never rejects: a reader without its saved catalog only loses what it knew before the restart. */
+export async function loadCatalog(storage: CatalogStorage, log: Logger): Promise<SavedCatalog | undefined> {
+  const found = await storage.load().then(
+    (json) => (json === undefined ? undefined : readSavedCatalog(json)),
+    (error: unknown) => new InvalidRecord(messageOf(error)),
+  );
+  if (!(found instanceof InvalidRecord)) return found;
+  log.warn({ reason: found.reason }, 'cannot read the saved service catalog; starting without it');
+  return undefined;
+}
+
+export class CatalogSaver {
+  readonly #storage: CatalogStorage;
+  readonly #read: () => SavedCatalog;
+  readonly #log: Logger;
+  #timer: NodeJS.Timeout | undefined;
+  #saving: Promise<void> | undefined;
+  #nextMs = 0;
+  #isDirty = false;
+  #isUsed = false;
+  #isClosed = false;
+  #hasFailed = false;
+
+  constructor(storage: CatalogStorage, read: () => SavedCatalog, log: Logger) {
+    this.#storage = storage;
+    this.#read = read;
+    this.#log = log;
+  }
+
+  noteChange(): void {
+    this.#isDirty = true;
+    this.#isUsed = true;
+    if (this.#isClosed || this.#saving !== undefined) return;
+    const start = (): void => {
+      this.#timer = undefined;
+      this.#saving = this.#save().then(() => {
+        this.#saving = undefined;
+        if (this.#isDirty) this.noteChange();
+      });
+    };
+    this.#timer ??= setTimeout(start, Math.max(this.#nextMs - performance.now(), 0)).unref();
+  }
+
+  /** Saves once more, which also records the latest confirmation. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    await this.#saving;
+    if (this.#isUsed) await this.#save();
+  }
+
+  async #save(): Promise<void> {
+    const startMs = performance.now();
+    this.#isDirty = false;
+    try {
+      await this.#storage.save(this.#read());
+      this.#hasFailed = false;
+    } catch (error) {
+      const message = 'cannot save the service catalog, so a restart during an outage will lose it; check --state-dir';
+      if (!this.#hasFailed) this.#log.warn({ reason: messageOf(error) }, message);
+      this.#hasFailed = true;
+    }
+    this.#nextMs = startMs + Math.max(SAVE_INTERVAL_MS_MIN, (performance.now() - startMs) / SAVE_TIME_SHARE);
+  }
+}

@@ -1,0 +1,121 @@
+/** Checks that held instances still accept TCP connections. */
+import { connect } from 'node:net';
+import { isForbidden } from '../../lib/host/forbidden-address.ts';
+import { onAbort } from '../../lib/host/wait.ts';
+import type { ProbeResult } from '../../model/holds/catalog-state.ts';
+import type { InstanceList, MissingInstance } from '../../model/holds/instance-list.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
+
+export const PROBE_INTERVAL_MS = 5_000;
+const PROBE_JITTER_MS = 1_000;
+/** Outlasts two retransmissions of the SYN, so that one lost packet hides nothing. */
+const PROBE_TIMEOUT_MS = 3_500;
+/** Limit on concurrent probes, each of which takes a file descriptor. */
+export const PROBES_MAX = 256;
+/** These errors say nothing about the instance. */
+const LOCAL_ERRORS = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM']);
+
+/** Resolves with undefined if the probe could not be made. */
+export type Probe = (ip: string, port: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
+
+export const probeAnyAddress: Probe = (host, port, signal) =>
+  new Promise((resolve) => {
+    const socket = connect({ host, port }).unref();
+    let forget = (): void => {};
+    const end = (result: ProbeResult | undefined): void => {
+      clearTimeout(timer);
+      forget();
+      socket.destroy();
+      resolve(result);
+    };
+    // After a stall of this process, timers run before the sockets are read.
+    const timer = setTimeout(() => setImmediate(end, 'timeout'), PROBE_TIMEOUT_MS).unref();
+    socket.on('connect', () => end('open'));
+    socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
+      if (LOCAL_ERRORS.has(code)) end(undefined);
+      else end(code === 'ECONNREFUSED' ? 'refused' : 'timeout');
+    });
+    forget = onAbort(signal, () => end(undefined));
+  });
+
+/** Anybody with write permission chooses the addresses, so link-local and metadata addresses are never probed or held. */
+export const probeTcp: Probe = async (ip, port, signal) =>
+  isForbidden(ip) ? 'refused' : probeAnyAddress(ip, port, signal);
+
+type OnResult = (list: InstanceList, held: MissingInstance, result: ProbeResult) => void;
+
+interface Target {
+  readonly ip: string;
+  readonly port: number;
+  readonly instances: Map<MissingInstance, InstanceList>;
+  timer: NodeJS.Timeout | undefined;
+}
+
+export class Prober {
+  readonly #probe: Probe;
+  readonly #onResult: OnResult;
+  readonly #stop = new AbortController();
+  readonly #targets = new Map<string, Target>();
+  readonly #due = new Set<Target>();
+  #running = 0;
+
+  constructor(probe: Probe, onResult: OnResult) {
+    this.#probe = probe;
+    this.#onResult = onResult;
+  }
+
+  /** Probes the list's held instances for as long as they are held. */
+  add(list: InstanceList): void {
+    for (const held of list.held) {
+      if (!list.needsProbe(held)) continue;
+      const { ip, port } = held.instance;
+      const address = formatEndpoint(held.instance);
+      let target = this.#targets.get(address);
+      if (target === undefined) {
+        target = { ip, port, instances: new Map(), timer: undefined };
+        this.#targets.set(address, target);
+        this.#due.add(target);
+      }
+      target.instances.set(held, list);
+    }
+    this.#startDue();
+  }
+
+  close(): void {
+    this.#stop.abort();
+    for (const { timer } of this.#targets.values()) clearTimeout(timer);
+  }
+
+  #startDue(): void {
+    for (const target of this.#due) {
+      if (this.#running === PROBES_MAX || this.#stop.signal.aborted) return;
+      this.#due.delete(target);
+      if (prune(target) > 0) void this.#run(target);
+      else this.#targets.delete(formatEndpoint(target));
+    }
+  }
+
+  async #run(target: Target): Promise<void> {
+    this.#running++;
+    const result = await this.#probe(target.ip, target.port, this.#stop.signal);
+    this.#running--;
+    if (this.#stop.signal.aborted) return;
+    prune(target);
+    if (result !== undefined) for (const [held, list] of target.instances) this.#onResult(list, held, result);
+    const repeat = (): void => {
+      this.#due.add(target);
+      this.#startDue();
+    };
+    target.timer = setTimeout(repeat, PROBE_INTERVAL_MS + Math.random() * PROBE_JITTER_MS).unref();
+    this.#startDue();
+  }
+}
+
+/** Drops the instances that are no longer held at this address. Returns the number left. */
+function prune(target: Target): number {
+  for (const [held, list] of target.instances) {
+    const isHeld = list.instances.get(held.instance.id) === held && held.absence?.phase === 'held';
+    if (!isHeld || formatEndpoint(held.instance) !== formatEndpoint(target)) target.instances.delete(held);
+  }
+  return target.instances.size;
+}

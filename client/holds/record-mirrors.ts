@@ -1,0 +1,92 @@
+/** Mirrors the hold markers and overrides of the services that a reader has seen on a lease. */
+import type { RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { EventType } from '../../core/wire/messages.ts';
+import type { CatalogState } from '../../model/holds/catalog-state.ts';
+import { ALL_SERVICES, formatRange, RECORD_PREFIXES, type RecordRange } from '../../model/holds/hold-records.ts';
+import { prefixRange } from '../key.ts';
+import type { FreshnessTracker } from '../mirror/freshness.ts';
+import { type MirrorClient, mirror } from '../mirror/mirror.ts';
+import { textOf } from '../text/entry.ts';
+
+/** For more services, the whole prefixes are mirrored instead. */
+export const SEPARATE_SERVICES_MAX = 16;
+export const DENIED_RETRY_MS = 60_000;
+/** All mirrors of a reader list again within this time of a restore, and not all of them can detect it. */
+const RESET_WINDOW_MS = 15_000;
+
+export interface RecordMirrorParts {
+  readonly client: MirrorClient;
+  readonly state: CatalogState;
+  readonly tracker: FreshnessTracker;
+  onChange(): void;
+  onDenied(prefix: string): void;
+}
+
+export class RecordMirrors {
+  readonly #parts: RecordMirrorParts;
+  readonly #followed = new Map<string, AbortController>();
+  readonly #running = new Set<Promise<void>>();
+  #resetUntilMs = Number.NEGATIVE_INFINITY;
+  #isClosed = false;
+
+  constructor(parts: RecordMirrorParts) {
+    this.#parts = parts;
+  }
+
+  follow(names: Iterable<string>): void {
+    if (this.#isClosed || this.#followed.has(ALL_SERVICES)) return;
+    let added = [...names].filter((name) => !this.#followed.has(name));
+    if (this.#followed.size + added.length > SEPARATE_SERVICES_MAX) {
+      for (const stop of this.#followed.values()) stop.abort();
+      added = [ALL_SERVICES];
+    }
+    for (const name of added) {
+      const stop = new AbortController();
+      this.#followed.set(name, stop);
+      for (const prefix of RECORD_PREFIXES) {
+        const running = this.#run({ prefix, name }, stop.signal).finally(() => this.#running.delete(running));
+        this.#running.add(running);
+      }
+    }
+  }
+
+  noteReset(): void {
+    this.#resetUntilMs = performance.now() + RESET_WINDOW_MS;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const stop of this.#followed.values()) stop.abort();
+    await Promise.all(this.#running);
+  }
+
+  async #run(range: RecordRange, signal: AbortSignal): Promise<void> {
+    const { client, state, tracker, onChange, onDenied } = this.#parts;
+    const deny = (): number => {
+      state.records.deny(range);
+      onDenied(range.prefix);
+      return DENIED_RETRY_MS;
+    };
+    const onError = ({ code }: RosterError): void => {
+      if (code === 'PermissionDenied') state.records.deny(range);
+    };
+    const onConfirmed = (): void => state.records.confirm(range);
+    const options = { signal, tracker, source: range, onDenied: deny, onError, onConfirmed };
+    for await (const update of mirror(client, prefixRange(formatRange(range)), options)) {
+      if (signal.aborted) break;
+      if (update.kind === 'progress') continue;
+      if (update.kind === 'list') {
+        const pairs = update.kvs.map(({ key, value }) => [byteStringToUtf8(key), textOf(value)] as const);
+        state.replaceRecords(range, pairs, update.cause === 'reset' || performance.now() < this.#resetUntilMs);
+      } else {
+        for (const { type, kv } of update.events) {
+          const value = type === EventType.values.DELETE ? undefined : textOf(kv.value);
+          state.setRecord(range.prefix, byteStringToUtf8(kv.key), value);
+        }
+      }
+      onChange();
+    }
+    tracker.forget(range);
+  }
+}

@@ -1,0 +1,133 @@
+/** Keeps the keys of held instances in the renderer's tree, where every key function sees them. */
+import { CatalogReader, type HoldOptions, toStoredValue } from '../../client/holds/catalog-reader.ts';
+import type { HoldStatus } from '../../client/holds/report.ts';
+import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
+import type { MirrorClient } from '../../client/mirror/mirror.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { type InstanceKey, readRegistration, type Settled, splitInstanceKey } from '../../model/holds/catalog-state.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import type { Change, KeyTree } from './key-tree.ts';
+import type { StoredKeys } from './stored-keys.ts';
+
+export interface HeldKeyParts {
+  readonly client: MirrorClient;
+  readonly tracker: FreshnessTracker;
+  readonly log: Logger;
+  readonly tree: KeyTree;
+  readonly stored: StoredKeys;
+  /** Called when a marker, a probe or a deadline has changed the tree. */
+  onChange(changes: readonly Change[]): void;
+}
+
+const formatKey = ({ prefix, name }: Omit<InstanceKey, 'id'>, id: string): string => `${prefix}${name}/${id}`;
+
+export class HeldKeys {
+  readonly #reader: CatalogReader;
+  readonly #parts: HeldKeyParts;
+  /** The held keys in the tree. */
+  readonly #shown = new Map<InstanceList, Set<string>>();
+  #loading: Promise<Change[]> | undefined;
+
+  constructor(options: HoldOptions, parts: HeldKeyParts) {
+    const { client, tracker, log } = parts;
+    const onChange = (settled: Settled): void => parts.onChange(this.#show(settled));
+    this.#parts = parts;
+    this.#reader = new CatalogReader(options, { client, tracker, log, mergesLayouts: false, guardMs: 0, onChange });
+    void this.#reader.demand();
+  }
+
+  get holds(): HoldStatus[] {
+    return this.#reader.holds;
+  }
+
+  /** Adds the saved instances to the tree, so that the first list shows which are missing. Has an effect only once. */
+  async load(isRead: (key: string) => boolean): Promise<void> {
+    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key, key.id))).then(() => this.#showSaved());
+    this.#parts.onChange((await this.#loading).splice(0));
+  }
+
+  beginList(revision: number, isFirst: boolean, isKnownReset: boolean): boolean {
+    return this.#reader.beginList(revision, isFirst, isKnownReset);
+  }
+
+  /** Only directories that have had a leased instance are tracked. */
+  put(text: string, kv: KeyValue, isReset = false): void {
+    const key = splitInstanceKey(text);
+    if (key === undefined) return;
+    const isTracked = this.#reader.state.findList(key) !== undefined;
+    if (!isTracked && kv.lease === 0n) return;
+    const stored = toStoredValue(kv);
+    if (!isTracked) {
+      if (readRegistration(key, stored) instanceof InvalidRecord) return;
+      this.#trackSiblings(key);
+    }
+    this.#reader.put(key, stored, isReset);
+  }
+
+  delete(text: string): void {
+    const key = splitInstanceKey(text);
+    if (key !== undefined) this.#reader.state.delete(key);
+  }
+
+  /** No resource requests the key any more. */
+  forget(text: string): void {
+    const key = splitInstanceKey(text);
+    const list = key && this.#reader.state.findList(key);
+    const tracked = key && list?.instances.get(key.id);
+    if (list !== undefined && tracked !== undefined) this.#reader.state.release(list, tracked);
+  }
+
+  /** Whether the rules for holds decide what happens if the key is missing. */
+  isMarked(text: string): boolean {
+    const key = splitInstanceKey(text);
+    return key !== undefined && this.#reader.state.findList(key)?.instances.get(key.id)?.mark !== undefined;
+  }
+
+  /** Must be called after each batch of keys. */
+  settle(): Change[] {
+    return this.#show(this.#reader.settle());
+  }
+
+  close(): Promise<void> {
+    return this.#reader.close();
+  }
+
+  /** Instances without a lease count toward the size of the list. */
+  #trackSiblings({ prefix, name, id: own }: InstanceKey): void {
+    for (const { name: id, value } of this.#parts.tree.node(prefix + name)?.children?.values() ?? []) {
+      if (typeof value === 'string' && id !== own)
+        this.#reader.put({ prefix, name, id }, { value, lease: '0', created: 0, modified: 0 });
+    }
+  }
+
+  #showSaved(): Change[] {
+    const changes: (Change | undefined)[] = [];
+    for (const list of this.#reader.state.lists()) {
+      for (const [id, { absence, record }] of list.instances) {
+        if (absence === undefined) changes.push(this.#parts.stored.set(formatKey(list, id), record.value));
+      }
+    }
+    return changes.filter((change) => change !== undefined);
+  }
+
+  #show({ lists }: Settled): Change[] {
+    const { stored, tree } = this.#parts;
+    const changes: (Change | undefined)[] = [];
+    for (const list of lists) {
+      const held = new Map(
+        list.selectHeld().map(({ instance, record }) => [formatKey(list, instance.id), record.value]),
+      );
+      for (const key of this.#shown.get(list) ?? []) {
+        if (!held.has(key) && tree.node(key)?.isHeld) changes.push(stored.delete(key));
+      }
+      // A key that now has a value other than an instance keeps it.
+      for (const [key, value] of held)
+        if (tree.node(key)?.value === undefined) changes.push(stored.set(key, value, true));
+      if (held.size > 0) this.#shown.set(list, new Set(held.keys()));
+      else this.#shown.delete(list);
+    }
+    return changes.filter((change) => change !== undefined);
+  }
+}

@@ -1,0 +1,91 @@
+/** A reader's copy of the hold markers and of the overrides that take instances out of service. */
+import { InvalidRecord } from '../invalid-record.ts';
+import { type HoldMarker, MARKERS_PREFIX, readMarker } from '../services/hold-marker.ts';
+import { OVERRIDES_PREFIX, readOverride } from '../services/override.ts';
+import type { ListFacts } from './instance-list.ts';
+import type { MarkerFacts } from './tracked-instance.ts';
+
+export const RECORD_PREFIXES = [MARKERS_PREFIX, OVERRIDES_PREFIX] as const;
+export type RecordPrefix = (typeof RECORD_PREFIXES)[number];
+
+/** Stands for all services in place of a name. */
+export const ALL_SERVICES = '';
+
+/** The keys below one of the prefixes, for one service or for all. */
+export interface RecordRange {
+  readonly prefix: RecordPrefix;
+  readonly name: string;
+}
+
+export const formatRange = ({ prefix, name }: RecordRange): string =>
+  name === ALL_SERVICES ? prefix : `${prefix}${name}/`;
+
+export class HoldRecords {
+  /** Values by service and ID. Markers are parsed on demand, because most are read once. */
+  readonly #values: Readonly<Record<RecordPrefix, Map<string, Map<string, string>>>> = {
+    [MARKERS_PREFIX]: new Map(),
+    [OVERRIDES_PREFIX]: new Map(),
+  };
+  readonly #access = new Map<string, 'listed' | 'denied'>();
+
+  /** `value` is undefined for a deleted key. Returns the service and ID that the key is about. */
+  set(prefix: RecordPrefix, key: string, value: string | undefined): readonly [name: string, id: string] {
+    const [name = '', ...rest] = key.slice(prefix.length).split('/');
+    const id = rest.join('/');
+    const services = this.#values[prefix];
+    const values = services.get(name) ?? new Map<string, string>();
+    if (value === undefined) values.delete(id);
+    else values.set(id, value);
+    if (values.size === 0) services.delete(name);
+    else services.set(name, values);
+    return [name, id];
+  }
+
+  replace(range: RecordRange, pairs: Iterable<readonly [key: string, value: string]>): void {
+    if (range.name === ALL_SERVICES) this.#values[range.prefix].clear();
+    else this.#values[range.prefix].delete(range.name);
+    for (const [key, value] of pairs) this.set(range.prefix, key, value);
+    this.#access.set(formatRange(range), 'listed');
+  }
+
+  deny(range: RecordRange): void {
+    this.#access.set(formatRange(range), 'denied');
+  }
+
+  /** The permission has been granted again. */
+  confirm(range: RecordRange): void {
+    if (this.#access.get(formatRange(range)) === 'denied') this.#access.set(formatRange(range), 'listed');
+  }
+
+  /** Whether the store has answered for both prefixes. */
+  isAnswered(name: string): boolean {
+    return RECORD_PREFIXES.every((prefix) => this.#accessTo(prefix, name) !== undefined);
+  }
+
+  describeMarker(name: string, id: string): MarkerFacts {
+    const values = this.#values[MARKERS_PREFIX].get(name);
+    const isKnown = this.#accessTo(MARKERS_PREFIX, name) === 'listed';
+    return { marker: toMarker(values?.get(id)), isKnown, forgottenAt: values?.get('') ?? '' };
+  }
+
+  describeList(name: string): ListFacts {
+    return {
+      isInformed: RECORD_PREFIXES.every((prefix) => this.#accessTo(prefix, name) !== 'denied'),
+      isDrained: (id) => isDraining(this.#values[OVERRIDES_PREFIX].get(name)?.get(id)),
+    };
+  }
+
+  #accessTo(prefix: RecordPrefix, name: string): 'listed' | 'denied' | undefined {
+    return this.#access.get(prefix) ?? this.#access.get(formatRange({ prefix, name }));
+  }
+}
+
+function toMarker(text: string | undefined): HoldMarker | undefined {
+  const marker = text === undefined ? undefined : readMarker(text);
+  return marker instanceof InvalidRecord ? undefined : marker;
+}
+
+function isDraining(text: string | undefined): boolean {
+  const override = text === undefined ? undefined : readOverride(text);
+  return !(override instanceof InvalidRecord) && override?.state !== undefined;
+}

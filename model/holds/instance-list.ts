@@ -1,0 +1,180 @@
+/** The instances of one service, and the rules that decide which of the missing ones stay listed. */
+import { isUsable } from '../services/catalog.ts';
+import type { Instance } from '../services/instance.ts';
+import type { Absence, CatalogInstance, TrackedInstance } from './tracked-instance.ts';
+import { Vacancies } from './vacancies.ts';
+
+/** Expiries within this time count as one event. */
+export const EXPIRY_WINDOW_MS = 60_000;
+/** How long a registration of the same address excludes a hold. It can precede the expiry by a TTL. */
+const SUPERSEDED_MS = 120_000;
+/** Fewer unmarked instances often stop together on purpose, as in a restart. */
+const GUARDED_MIN = 3;
+
+export interface HoldPolicy {
+  /** The limit on any hold; 0 turns holds off. */
+  readonly maxMs: number;
+  /** Whether held instances must accept connections. */
+  readonly isProbing: boolean;
+  /** How long {@link InstanceList.guarded} keeps instances whose removal cannot be told from expiry. */
+  readonly guardMs: number;
+}
+
+export interface ListFacts {
+  /** False if the reader cannot read the markers or overrides, and so could hold an instance that was removed. */
+  readonly isInformed: boolean;
+  isDrained(id: string): boolean;
+}
+
+export type InstanceFilter = (instance: Instance) => boolean;
+export type MissingInstance = TrackedInstance & { absence: Absence };
+
+const ALL: InstanceFilter = () => true;
+
+export class InstanceList {
+  readonly name: string;
+  /** Empty if the list merges all layouts. */
+  readonly prefix: string;
+  readonly instances = new Map<string, TrackedInstance>();
+  /** The usable instances before the current expiries, by ID. */
+  before = new Map<string, Instance>();
+  /** When {@link applyRules} must be called although nothing has changed. */
+  dueMs = Number.POSITIVE_INFINITY;
+  readonly #policy: HoldPolicy;
+  readonly #missing = new Set<MissingInstance>();
+  #held: readonly MissingInstance[] = [];
+  #guarded: readonly MissingInstance[] = [];
+
+  constructor(name: string, prefix: string, policy: HoldPolicy) {
+    this.name = name;
+    this.prefix = prefix;
+    this.#policy = policy;
+  }
+
+  /** Includes those that are hidden for now. The latest expiry comes first. */
+  get held(): readonly MissingInstance[] {
+    return this.#held;
+  }
+
+  /** Returns the matching registered instances in any state, followed by the held ones that fill the list. */
+  select(filter = ALL): CatalogInstance[] {
+    const found: CatalogInstance[] = [];
+    for (const each of this.instances.values()) if (!each.absence && filter(each.instance)) found.push(each.view);
+    for (const { view } of this.selectHeld(filter)) found.push(view);
+    return found;
+  }
+
+  selectHeld(filter = ALL): MissingInstance[] {
+    if (this.#held.length === 0) return [];
+    const vacancies = new Vacancies([...this.before.values()].filter(filter), this.#serving().filter(filter));
+    return this.#held.filter(
+      ({ absence, instance }) => absence.isListed && filter(instance) && vacancies.fill(instance),
+    );
+  }
+
+  /** The usable instances, followed by missing ones without a marker if they outnumber those. */
+  guarded(filter = ALL): CatalogInstance[] {
+    const usable = this.select(filter).filter(isUsable);
+    const missing = this.#guarded.filter(({ instance }) => filter(instance));
+    const isSuspicious = missing.length > usable.length && (missing.length >= GUARDED_MIN || usable.length === 0);
+    return isSuspicious ? [...usable, ...missing.map(({ view }) => view)] : usable;
+  }
+
+  needsProbe({ mark }: TrackedInstance): boolean {
+    return this.#policy.isProbing && mark?.fixedMs === undefined;
+  }
+
+  /** Must be called after each update of an instance. */
+  note(tracked: TrackedInstance): void {
+    if (tracked.absence === undefined) this.#missing.delete(tracked as MissingInstance);
+    else this.#missing.add(tracked as MissingInstance);
+  }
+
+  /** Forgets a missing instance for good. */
+  release(tracked: TrackedInstance): void {
+    this.#missing.delete(tracked as MissingInstance);
+    this.instances.delete(tracked.instance.id);
+  }
+
+  /** `arrived` are the instances that have only just become usable. Returns those that were or still are missing. */
+  applyRules(facts: ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): MissingInstance[] {
+    const missing = [...this.#missing];
+    let hasAged = false;
+    for (const each of missing) {
+      if (nowMs < this.#keptUntilMs(each, facts)) continue;
+      this.release(each);
+      hasAged ||= each.absence.phase === 'removed';
+    }
+    const expired = [...this.#missing].filter((each) => this.#isHoldable(each, facts, nowMs));
+    if (expired.length === 0) this.before.clear();
+    else this.#weigh(expired, arrived, hasAged);
+    this.#held = this.#releaseDisplaced(expired.filter(({ absence }) => absence.phase === 'held')).sort(
+      (a, b) => b.absence.sinceMs - a.absence.sinceMs || (a.instance.id < b.instance.id ? -1 : 1),
+    );
+    const guardEndMs = ({ absence }: MissingInstance): number => absence.sinceMs + this.#policy.guardMs;
+    this.#guarded = [...this.#missing].filter((each) => this.#isGuardable(each) && nowMs < guardEndMs(each));
+    this.dueMs = Number.POSITIVE_INFINITY;
+    for (const each of this.#missing) this.dueMs = Math.min(this.dueMs, this.#keptUntilMs(each, facts));
+    for (const each of this.#guarded) this.dueMs = Math.min(this.dueMs, guardEndMs(each));
+    return missing;
+  }
+
+  /** Holds all recent expiries if a new one makes them the majority. */
+  #weigh(expired: readonly MissingInstance[], arrived: ReadonlySet<TrackedInstance>, hasAged: boolean): void {
+    const isHolding = expired.some(({ absence }) => absence.phase === 'held');
+    const fresh = expired.filter(({ absence }) => absence.phase === 'new');
+    if (!isHolding && (hasAged || fresh.length === expired.length)) {
+      const survivors = [...this.instances.values()].filter((each) => each.isServing && !arrived.has(each));
+      this.before = new Map(survivors.map(({ instance }) => [instance.id, instance]));
+    }
+    for (const { instance } of expired) if (!this.before.has(instance.id)) this.before.set(instance.id, instance);
+    if (fresh.length === 0) return;
+    const isMajority = 2 * expired.length > this.before.size || expired.length > this.#serving().length;
+    for (const each of isMajority ? expired : fresh) {
+      // An instance that has already left the list must prove that it is alive.
+      if (each.absence.phase === 'removed') each.absence.isListed = !this.needsProbe(each);
+      each.absence.phase = isMajority ? 'held' : 'removed';
+    }
+  }
+
+  /** Returns the others. */
+  #releaseDisplaced(held: MissingInstance[]): MissingInstance[] {
+    if (held.length === 0) return held;
+    const vacancies = new Vacancies(this.before.values(), this.#serving());
+    for (const each of held) if (vacancies.isDisplaced(each.instance)) this.release(each);
+    return held.filter((each) => this.#missing.has(each));
+  }
+
+  #serving(): Instance[] {
+    return [...this.instances.values()].filter(({ isServing }) => isServing).map(({ instance }) => instance);
+  }
+
+  /** Until when a missing instance is remembered. An unmarked one is, because its marker may be about to arrive. */
+  #keptUntilMs(tracked: MissingInstance, facts: ListFacts): number {
+    const { instance, mark, absence } = tracked;
+    const isRemoved = mark === undefined ? tracked.isFromDisk : mark.state === 'retracted' || mark.fixedMs === 0;
+    const isSuperseded = tracked.supersededMs > absence.sinceMs - SUPERSEDED_MS;
+    if (isRemoved || isSuperseded || !isUsable(instance) || tracked.unprovenUntilMs > 0) return 0;
+    if (facts.isDrained(instance.id)) return 0;
+    if (absence.phase === 'held') return absence.sinceMs + this.#holdMs(tracked);
+    return absence.sinceMs + Math.max(EXPIRY_WINDOW_MS, this.#isGuardable(tracked) ? this.#policy.guardMs : 0);
+  }
+
+  #isHoldable(tracked: MissingInstance, { isInformed }: ListFacts, nowMs: number): boolean {
+    const { mark, absence } = tracked;
+    if (absence.phase === 'held') return true;
+    if (mark === undefined || !isInformed || nowMs >= absence.sinceMs + this.#holdMs(tracked)) return false;
+    return !this.needsProbe(tracked) || isProbeable(tracked.instance);
+  }
+
+  /** An instance that the rules for holds could not decide on. */
+  #isGuardable({ mark, absence }: MissingInstance): boolean {
+    return absence.phase === 'new' && mark?.fixedMs === undefined;
+  }
+
+  #holdMs({ mark }: TrackedInstance): number {
+    return Math.min(this.#policy.maxMs, mark?.fixedMs ?? Number.POSITIVE_INFINITY);
+  }
+}
+
+const isProbeable = ({ protocol, port }: Instance): boolean => protocol === 'tcp' && port !== 0;

@@ -1,0 +1,120 @@
+/** A reader's catalog as JSON, from which it resumes after a restart. */
+import { InvalidRecord, rejectField } from '../invalid-record.ts';
+import { isIntegerUpTo, isObject, isOneOf, isString, isStringList } from '../json.ts';
+import { type Instance, readDocument } from '../services/instance.ts';
+import { type CatalogState, type InstanceKey, readRegistration } from './catalog-state.ts';
+import type { InstanceList } from './instance-list.ts';
+import type { Absence, Mark, Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
+
+const FORMAT = 1;
+
+interface SavedInstance {
+  readonly id: string;
+  readonly records: readonly (StoredValue & { readonly prefix: string })[];
+  readonly mark?: Mark | undefined;
+  readonly absence?: Omit<Absence, 'isProbed'> | undefined;
+  readonly isUnproven?: true | undefined;
+}
+
+interface SavedList {
+  readonly name: string;
+  readonly instances: readonly SavedInstance[];
+  readonly before: readonly Instance[];
+}
+
+export interface SavedCatalog {
+  readonly format: typeof FORMAT;
+  readonly revision: number;
+  /** When the store last confirmed the catalog, in Unix milliseconds. */
+  readonly confirmedMs: number;
+  readonly lists: readonly SavedList[];
+}
+
+export function saveCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {
+  return { format: FORMAT, revision, confirmedMs, lists: state.lists().map(saveList) };
+}
+
+function saveList({ name, instances, before }: InstanceList): SavedList {
+  const kept = [...instances.values()].filter(({ absence, mark }) => absence === undefined || mark !== undefined);
+  return { name, instances: kept.map(saveInstance), before: [...before.values()] };
+}
+
+function saveInstance({
+  instance,
+  record,
+  lastRecords,
+  mark,
+  absence,
+  unprovenUntilMs,
+}: TrackedInstance): SavedInstance {
+  const others = lastRecords.filter(({ prefix }) => prefix !== record.prefix);
+  const records = [record, ...others].map(({ layout: _layout, instance: _instance, ...stored }) => stored);
+  return {
+    id: instance.id,
+    records,
+    mark: mark && { ...mark },
+    absence: absence && { sinceMs: absence.sinceMs, phase: absence.phase, isListed: absence.isListed },
+    isUnproven: unprovenUntilMs > 0 || undefined,
+  };
+}
+
+export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
+  if (!isObject(json) || json.format !== FORMAT) return rejectField('format', String(FORMAT));
+  const isValid = isCount(json.revision) && isCount(json.confirmedMs) && isListOf(json.lists, isSavedList);
+  return isValid ? (json as unknown as SavedCatalog) : new InvalidRecord('the content is damaged');
+}
+
+/** Adds the instances whose keys the reader still reads. */
+export function restoreCatalog(
+  state: CatalogState,
+  { lists }: SavedCatalog,
+  isRead: (key: InstanceKey) => boolean,
+  nowMs: number,
+): void {
+  for (const { name, instances, before } of lists) {
+    let restored: InstanceList | undefined;
+    for (const { id, records, mark, absence, isUnproven } of instances) {
+      const registrations = records
+        .filter(({ prefix }) => isRead({ prefix, name, id }))
+        .map((stored) => readRegistration({ prefix: stored.prefix, name, id }, stored))
+        .filter((each): each is Registration => !(each instanceof InvalidRecord));
+      const [first] = registrations;
+      if (first === undefined) continue;
+      const [list, tracked] = state.track(first);
+      restored = list;
+      if (absence === undefined) for (const each of registrations) state.put(each, nowMs, isUnproven);
+      tracked.lastRecords = registrations;
+      tracked.isFromDisk = true;
+      tracked.mark = mark && { ...mark };
+      // The clock may have been set back.
+      tracked.absence = absence && { ...absence, sinceMs: Math.min(absence.sinceMs, nowMs), isProbed: false };
+    }
+    for (const each of before) {
+      const instance = readDocument({ name, id: each.id }, JSON.stringify(each));
+      if (!(instance instanceof InvalidRecord)) restored?.before.set(each.id, instance);
+    }
+  }
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const isCount = (value: unknown): boolean => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
+const isListOf = (value: unknown, isItem: (item: Fields) => boolean): boolean =>
+  Array.isArray(value) && value.every((item) => isObject(item) && isItem(item));
+const isOptional = (value: unknown, isValid: (fields: Fields) => boolean): boolean =>
+  value === undefined || (isObject(value) && isValid(value));
+
+const isSavedList = ({ name, instances, before }: Fields): boolean =>
+  isString(name) && isListOf(instances, isSavedInstance) && isListOf(before, ({ id }) => isString(id));
+
+const isSavedInstance = ({ id, records, mark, absence }: Fields): boolean =>
+  isString(id) && isListOf(records, isStoredValue) && isOptional(mark, isMark) && isOptional(absence, isAbsence);
+
+const isStoredValue = ({ prefix, value, lease, created, modified }: Fields): boolean =>
+  [prefix, value, lease].every(isString) && [created, modified].every(isCount);
+
+const isMark = ({ leases, fixedMs = 0, state, forgottenAt }: Fields): boolean =>
+  isStringList(leases) && isCount(fixedMs) && isOneOf(state, ['present', 'lost', 'retracted']) && isString(forgottenAt);
+
+const isAbsence = ({ sinceMs, phase, isListed }: Fields): boolean =>
+  typeof sinceMs === 'number' && isOneOf(phase, ['new', 'removed', 'held']) && typeof isListed === 'boolean';

@@ -1,0 +1,166 @@
+/** What a reader knows about one instance: its records in the store, its hold marker, and whether it has gone missing. */
+import { isUsable } from '../services/catalog.ts';
+import type { HoldMarker } from '../services/hold-marker.ts';
+import { formatEndpoint, type Instance } from '../services/instance.ts';
+import type { InstanceRecord } from '../services/layout.ts';
+
+/**
+ * The layouts arrive on separate watches. An instance keeps its tags and attributes this long while only its `address`
+ * record exists.
+ */
+const DETAILS_GRACE_MS = 10_000;
+
+/** The value and metadata of an instance's key. */
+export interface StoredValue {
+  readonly value: string;
+  /** In hexadecimal; `0` for none. */
+  readonly lease: string;
+  readonly created: number;
+  readonly modified: number;
+}
+
+export interface Registration extends InstanceRecord, StoredValue {
+  /** The layout's prefix, with a trailing slash. */
+  readonly prefix: string;
+}
+
+/** An instance with the revisions that created and last changed its key. */
+export interface CatalogInstance extends Instance {
+  readonly created: number;
+  readonly modified: number;
+  /** It is no longer registered, and stays listed for outage protection. */
+  readonly held?: true;
+}
+
+export interface Mark {
+  /** The instance's leases when a marker last covered it. */
+  readonly leases: readonly string[];
+  readonly fixedMs: number | undefined;
+  /** `lost`: the marker is missing because the store was restored or rebuilt, and still counts. */
+  state: 'present' | 'lost' | 'retracted';
+  /** The service's latest `forget` while the marker was present. A later one retracts a lost marker. */
+  readonly forgottenAt: string;
+}
+
+export interface Absence {
+  readonly sinceMs: number;
+  /** `new` until the rule for mass expiry has been applied. */
+  phase: 'new' | 'removed' | 'held';
+  /** Whether a held instance is handed out. */
+  isListed: boolean;
+  isProbed: boolean;
+}
+
+/** What the store says about an instance's marker. */
+export interface MarkerFacts {
+  readonly marker: HoldMarker | undefined;
+  /** Whether the service's markers have been read. */
+  readonly isKnown: boolean;
+  readonly forgottenAt: string;
+}
+
+export class TrackedInstance {
+  /** The records that are in the store. */
+  records: readonly Registration[] = [];
+  /** The same, but kept when the last one is deleted. */
+  lastRecords: readonly Registration[];
+  /** The record that outputs show. */
+  record: Registration;
+  mark: Mark | undefined;
+  absence: Absence | undefined;
+  /** The store has not confirmed what was read from disk. */
+  isFromDisk = false;
+  /** Until then, this may be a dead instance that a restore has brought back. */
+  unprovenUntilMs = 0;
+  /** When another instance last registered this address. */
+  supersededMs = Number.NEGATIVE_INFINITY;
+  /** What listeners were last told. */
+  published: CatalogInstance | undefined;
+  #wasMarked = false;
+  #detailsUntilMs = 0;
+  #view: CatalogInstance | undefined;
+
+  constructor(record: Registration) {
+    this.record = record;
+    this.lastRecords = [record];
+  }
+
+  get instance(): Instance {
+    return this.record.instance;
+  }
+
+  /** The same object for as long as nothing changes, so that outputs can cache by identity. */
+  get view(): CatalogInstance {
+    const { instance, created, modified } = this.record;
+    const isHeld = this.absence !== undefined;
+    if (this.#view === undefined || (this.#view.held === true) !== isHeld) {
+      this.#view = { ...instance, created, modified, ...(isHeld && { held: true }) };
+    }
+    return this.#view;
+  }
+
+  /** When {@link update} must be called although nothing has changed. */
+  get dueMs(): number {
+    return Math.min(this.#detailsUntilMs || Number.POSITIVE_INFINITY, this.unprovenUntilMs || Number.POSITIVE_INFINITY);
+  }
+
+  /** Whether it is registered, usable and known to be more than a leftover. */
+  get isServing(): boolean {
+    return this.records.length > 0 && isUsable(this.instance) && this.unprovenUntilMs === 0;
+  }
+
+  put(record: Registration): void {
+    this.records = [...this.records.filter(({ prefix }) => prefix !== record.prefix), record];
+    this.isFromDisk = false;
+  }
+
+  delete(prefix: string): void {
+    this.records = this.records.filter((record) => record.prefix !== prefix);
+  }
+
+  /** Derives the state from the records and the marker. Both may arrive in any order. */
+  update(facts: MarkerFacts, nowMs: number): void {
+    if (this.unprovenUntilMs <= nowMs) this.unprovenUntilMs = 0;
+    this.#wasMarked ||= this.mark !== undefined;
+    const latest = this.records.findLast(({ layout }) => layout === 'json') ?? this.records.at(-1);
+    if (latest === undefined) {
+      this.#detailsUntilMs = 0;
+      this.absence ??= { sinceMs: nowMs, phase: 'new', isListed: true, isProbed: false };
+    } else {
+      this.lastRecords = this.records;
+      this.absence = undefined;
+      if (!this.#keepsDetails(latest, nowMs) && latest !== this.record) {
+        this.record = latest;
+        this.#view = undefined;
+      }
+    }
+    this.#updateMark(facts);
+  }
+
+  #keepsDetails(latest: Registration, nowMs: number): boolean {
+    const { layout, instance } = this.record;
+    const losesDetails = this.#wasMarked && layout === 'json' && latest.layout === 'address' && isUsable(instance);
+    if (losesDetails && formatEndpoint(instance) === formatEndpoint(latest.instance)) {
+      this.#detailsUntilMs ||= nowMs + DETAILS_GRACE_MS;
+      if (nowMs < this.#detailsUntilMs) return true;
+    }
+    this.#detailsUntilMs = 0;
+    return false;
+  }
+
+  #updateMark({ marker, isKnown, forgottenAt }: MarkerFacts): void {
+    const records = this.lastRecords;
+    if (marker !== undefined && records.every(({ prefix, lease }) => marker.leases[prefix] === lease)) {
+      this.mark = { leases: records.map(({ lease }) => lease), fixedMs: marker.fixedMs, state: 'present', forgottenAt };
+      return;
+    }
+    const { mark } = this;
+    if (mark === undefined) return;
+    if (records.some(({ lease }) => !mark.leases.includes(lease))) this.mark = undefined;
+    else if (marker !== undefined) {
+      // With another lease, the owner has registered the instance again, and that record has yet to arrive.
+      if (!records.some(({ prefix }) => prefix in marker.leases)) mark.state = 'retracted';
+      else if (mark.state === 'lost') mark.state = 'present';
+    } else if (mark.state === 'lost' ? forgottenAt > mark.forgottenAt : isKnown) mark.state = 'retracted';
+  }
+}
