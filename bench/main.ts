@@ -10,6 +10,7 @@ import { benchCores } from './cores.ts';
 import { benchDns } from './dns.ts';
 import { takeEtcdFlag } from './etcd-binary.ts';
 import { benchHaproxy } from './haproxy.ts';
+import { benchOutages } from './outages/command.ts';
 import { benchOverwrite } from './overwrite.ts';
 import { benchPut } from './put.ts';
 import { benchReleases } from './releases.ts';
@@ -39,6 +40,7 @@ const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   renderers: benchRenderers,
   registrators: benchRegistrators,
   haproxy: benchHaproxy,
+  outages: benchOutages,
   releases: benchReleases,
   start: benchStart,
 };

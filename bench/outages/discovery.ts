@@ -1,0 +1,27 @@
+/** The operations that scenarios need from a service discovery system. */
+import type { Daemon, Host } from './host.ts';
+
+export const SYSTEMS = { roster: 'Roster', consul: 'Consul' } as const;
+export type SystemName = keyof typeof SYSTEMS;
+
+export const INSTANCE_PORT = 3000;
+/** Consul's minimum. */
+export const CHECK_INTERVAL = '1s';
+
+export interface Hosts {
+  readonly store: Host;
+  readonly services: readonly Host[];
+  readonly proxy: Host;
+}
+
+export interface Discovery {
+  readonly store: Daemon;
+  readonly storeDataDirectory: string;
+  /** The agents of the service hosts, in the same order. */
+  readonly agents: readonly Daemon[];
+  /** The signal that `systemctl restart` sends to an agent with the packaged unit. */
+  readonly restartSignal: NodeJS.Signals;
+  drain(host: Host): Promise<void>;
+  /** Deletes all registrations from the store without telling the agents. */
+  deleteRegistrations(): Promise<void>;
+}

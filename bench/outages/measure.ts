@@ -1,0 +1,91 @@
+/** Runs one scenario on a site under traffic, and counts the failed requests. */
+import { sleep } from '../../lib/host/wait.ts';
+import { describeOverload, type MachineLoad, monitorLoad } from './overload.ts';
+import { PROXIES, type ProxyName } from './proxies.ts';
+import type { Scenario } from './scenarios.ts';
+import { proxiesList, type Site, waitFor } from './site.ts';
+import { type Outcome, SLOW_MS, startTraffic } from './traffic.ts';
+
+const BASELINE_MS = 2_000;
+/** Consul's anti-entropy sync can take two minutes to restore a registration. */
+const RECOVERY_TIMEOUT_MS = 150_000;
+/** Time for a proxy to load its last configuration. */
+const RELOAD_MS = 2_000;
+const PROPAGATION_TIMEOUT_MS = 30_000;
+const SAMPLE_MS = 50;
+
+export interface Counts {
+  readonly sent: number;
+  readonly failed: number;
+  /** Successful requests that took at least `SLOW_MS`. */
+  readonly slow: number;
+  /** When the first and last failed requests were sent, in seconds after the fault. */
+  readonly failedBetween?: readonly [number, number] | undefined;
+}
+
+export interface Result {
+  readonly counts: Readonly<Record<ProxyName, Counts>>;
+  /** The total time for which a proxy configuration did not list exactly the instances that should serve. */
+  readonly incorrectSeconds: number;
+  /** Whether the configurations became correct and then reflected a new change. A stuck renderer also fails no requests. */
+  readonly recovered: boolean;
+  readonly load: MachineLoad;
+  /** Why the result does not count. */
+  readonly invalid?: string | undefined;
+}
+
+export async function measure(site: Site, scenario: Scenario, outageMs: number): Promise<Result> {
+  const { services, proxy } = site.hosts;
+  const remaining = scenario.removesInstance ? services.slice(1) : services;
+  const stopMonitor = monitorLoad();
+  const traffic = PROXIES.map(({ port }) => startTraffic(proxy.address, port));
+  // The random part keeps the fault from always hitting the same phase of checks and lease renewals.
+  await sleep(BASELINE_MS * (1 + Math.random()));
+
+  const faultMs = performance.now();
+  const stopClock = timeWhile(() => !proxiesList(remaining));
+  await scenario.inject(site, outageMs);
+  await sleep(scenario.observeMs);
+  const correct = await waitFor(() => proxiesList(remaining), RECOVERY_TIMEOUT_MS);
+  await sleep(RELOAD_MS);
+  const incorrectSeconds = stopClock() / 1000;
+  const outcomes = await Promise.all(traffic.map((stop) => stop()));
+  const load = stopMonitor();
+
+  site.instances.at(-1)!.signal('SIGUSR2');
+  const recovered = correct && (await waitFor(() => proxiesList(remaining.slice(0, -1)), PROPAGATION_TIMEOUT_MS));
+  const failedEarly = outcomes.flat().some(({ ok, endedMs }) => !ok && endedMs < faultMs);
+  const counts = Object.fromEntries(PROXIES.map(({ name }, i) => [name, countOutcomes(outcomes[i]!, faultMs)]));
+  return {
+    counts: counts as Result['counts'],
+    incorrectSeconds,
+    recovered,
+    load,
+    invalid: describeOverload(load) ?? (failedEarly ? 'requests failed before the fault' : undefined),
+  };
+}
+
+export function countOutcomes(outcomes: readonly Outcome[], faultMs: number): Counts {
+  const failures = outcomes.filter(({ ok }) => !ok).map(({ sentMs }) => (sentMs - faultMs) / 1000);
+  return {
+    sent: outcomes.length,
+    failed: failures.length,
+    slow: outcomes.filter(({ ok, sentMs, endedMs }) => ok && endedMs - sentMs >= SLOW_MS).length,
+    failedBetween: failures.length === 0 ? undefined : [failures[0]!, failures.at(-1)!],
+  };
+}
+
+/** Returns a function that stops sampling and returns the milliseconds for which `condition` held. */
+function timeWhile(condition: () => boolean): () => number {
+  let totalMs = 0;
+  let sampledMs = performance.now();
+  const timer = setInterval(() => {
+    const nowMs = performance.now();
+    if (condition()) totalMs += nowMs - sampledMs;
+    sampledMs = nowMs;
+  }, SAMPLE_MS);
+  return () => {
+    clearInterval(timer);
+    return totalMs;
+  };
+}

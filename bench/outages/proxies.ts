@@ -1,0 +1,88 @@
+/** nginx and HAProxy, configured as in docs/confd.md. Only paths, logging and HAProxy's port differ. */
+import { existsSync, readFileSync } from 'node:fs';
+import { SITE_DIRECTORY } from './host.ts';
+
+export const PROXY_NAMES = { nginx: 'nginx', haproxy: 'HAProxy' } as const;
+export type ProxyName = keyof typeof PROXY_NAMES;
+
+export interface ReverseProxy {
+  readonly name: ProxyName;
+  readonly port: number;
+  readonly file: string;
+  readonly command: readonly string[];
+  readonly reloadCommand: string;
+  readonly runtimeSocket?: string;
+  /** The server line for a service without instances. */
+  readonly placeholder: string;
+  checkCommand(file: string): string;
+  serverLine(name: string, address: string): string;
+  config(serverLines: string): string;
+}
+
+const BASE = `${SITE_DIRECTORY}/proxy`;
+const NGINX_MODULES = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
+
+/** The first render precedes the start of the proxy, so there may be no process to signal. */
+const reloadWith = (signal: string, pidFile: string): string =>
+  `test ! -s ${pidFile} || kill -${signal} $(cat ${pidFile})`;
+
+const nginx: ReverseProxy = {
+  name: 'nginx',
+  port: 80,
+  file: `${BASE}/nginx.conf`,
+  command: ['nginx', '-e', 'stderr', '-g', 'daemon off;', '-c', `${BASE}/nginx.conf`],
+  reloadCommand: reloadWith('HUP', `${BASE}/nginx.pid`),
+  placeholder: '    server 127.0.0.1:1 down;\n',
+  checkCommand: (file) => `nginx -e stderr -t -q -c ${file}`,
+  serverLine: (_name, address) => `    server ${address};\n`,
+  config: (serverLines) => `pid ${BASE}/nginx.pid;
+error_log stderr notice;
+events {}
+http {
+  access_log off;
+${NGINX_MODULES.map((module) => `  ${module}_temp_path ${BASE}/${module};`).join('\n')}
+  upstream web {
+${serverLines}  }
+  server {
+    listen 80;
+    proxy_connect_timeout 1s;
+    location / { proxy_pass http://web; }
+  }
+}
+`,
+};
+
+const haproxy: ReverseProxy = {
+  name: 'haproxy',
+  port: 81,
+  file: `${BASE}/haproxy.cfg`,
+  // Without -n, HAProxy sizes its tables by the file descriptor limit, which is huge in some containers.
+  command: ['haproxy', '-W', '-n', '1000', '-f', `${BASE}/haproxy.cfg`, '-p', `${BASE}/haproxy.pid`],
+  reloadCommand: reloadWith('USR2', `${BASE}/haproxy.pid`),
+  runtimeSocket: `${BASE}/admin.sock`,
+  placeholder: '',
+  checkCommand: (file) => `haproxy -c -f ${file}`,
+  serverLine: (name, address) => `  server ${name} ${address} check\n`,
+  config: (serverLines) => `global
+  stats socket ${BASE}/admin.sock mode 600 level admin
+defaults
+  mode http
+  option redispatch 1
+  timeout connect 2s
+  timeout client 30s
+  timeout server 30s
+frontend http
+  bind :81
+  default_backend web
+backend web
+  balance roundrobin
+${serverLines}`,
+};
+
+export const PROXIES: readonly ReverseProxy[] = [nginx, haproxy];
+
+/** The sorted IP addresses of the instances in the proxy's configuration file. */
+export function listedAddresses({ file }: ReverseProxy): string[] {
+  const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  return [...text.matchAll(/^ *server .*\b(10(?:\.\d+){3}):\d+/gm)].map((match) => match[1]!).sort();
+}

@@ -1,0 +1,103 @@
+/** The failures to inject. Each is the same for both systems, except for the operations of `Discovery`. */
+import { rmSync } from 'node:fs';
+import { sleep } from '../../lib/host/wait.ts';
+import type { Site } from './site.ts';
+
+/** Longer than Roster's default TTL of 15 s, so that a delayed expiry is counted. */
+const PAST_TTL_MS = 20_000;
+const BRIEFLY_MS = 5_000;
+const DRAIN_MS = 3_000;
+
+export interface Scenario {
+  readonly title: string;
+  /** The minimum time for which traffic continues after `inject` has finished. */
+  readonly observeMs: number;
+  /** Whether the first instance is gone afterwards. */
+  readonly removesInstance?: boolean;
+  /** Whether the scenario needs iptables. */
+  readonly dropsPackets?: boolean;
+  inject(site: Site, outageMs: number): Promise<unknown>;
+}
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  partition: {
+    title: 'Service hosts lose the store',
+    dropsPackets: true,
+    observeMs: PAST_TTL_MS,
+    async inject({ hosts }, outageMs) {
+      const heal = await hosts.store.partitionFrom(hosts.services);
+      await sleep(outageMs);
+      await heal();
+    },
+  },
+  'store-down': {
+    title: 'Store down',
+    observeMs: PAST_TTL_MS,
+    async inject({ discovery: { store } }, outageMs) {
+      await store.stop('SIGKILL');
+      await sleep(outageMs);
+      store.start();
+    },
+  },
+  'store-frozen': {
+    title: 'Store frozen',
+    observeMs: PAST_TTL_MS,
+    async inject({ discovery: { store } }, outageMs) {
+      store.signal('SIGSTOP');
+      await sleep(outageMs);
+      store.signal('SIGCONT');
+    },
+  },
+  'store-rebuilt': {
+    title: 'Store rebuilt empty',
+    observeMs: PAST_TTL_MS,
+    async inject({ discovery: { store, storeDataDirectory } }, outageMs) {
+      await store.stop('SIGKILL');
+      rmSync(storeDataDirectory, { recursive: true });
+      await sleep(outageMs);
+      store.start();
+    },
+  },
+  'agents-restarted': {
+    title: 'Agents restarted',
+    observeMs: PAST_TTL_MS,
+    inject: ({ discovery: { agents, restartSignal } }) =>
+      Promise.all(agents.map((agent) => agent.restart(restartSignal))),
+  },
+  'agents-killed': {
+    title: 'Agents killed and started',
+    observeMs: PAST_TTL_MS,
+    inject: ({ discovery: { agents } }) => Promise.all(agents.map((agent) => agent.restart('SIGKILL'))),
+  },
+  deletion: {
+    title: 'Registrations deleted',
+    observeMs: BRIEFLY_MS,
+    inject: ({ discovery }) => discovery.deleteRegistrations(),
+  },
+  drain: {
+    title: 'Instance drained',
+    observeMs: 1_000,
+    removesInstance: true,
+    async inject({ hosts, instances, discovery }) {
+      await discovery.drain(hosts.services[0]!);
+      await sleep(DRAIN_MS);
+      await instances[0]!.stop('SIGTERM');
+    },
+  },
+  'process-killed': {
+    title: 'Process killed',
+    observeMs: BRIEFLY_MS,
+    removesInstance: true,
+    inject: ({ instances }) => instances[0]!.stop('SIGKILL'),
+  },
+  'host-lost': {
+    title: 'Host lost',
+    dropsPackets: true,
+    observeMs: PAST_TTL_MS,
+    removesInstance: true,
+    async inject({ hosts, instances, discovery }) {
+      await hosts.services[0]!.silence();
+      await Promise.all([instances[0]!.stop('SIGKILL'), discovery.agents[0]!.stop('SIGKILL')]);
+    },
+  },
+};

@@ -1,0 +1,57 @@
+/** A running site: a store host, three service hosts and a proxy host. */
+import { fileURLToPath } from 'node:url';
+import { sleep } from '../../lib/host/wait.ts';
+import { startConsul } from './consul.ts';
+import { type Discovery, type Hosts, INSTANCE_PORT, type SystemName } from './discovery.ts';
+import { createBridge, type Daemon, Host } from './host.ts';
+import { listedAddresses, PROXIES } from './proxies.ts';
+import { startRoster } from './roster.ts';
+import { sendRequest } from './traffic.ts';
+
+const INSTANCE = fileURLToPath(new URL('instance.js', import.meta.url));
+const START_TIMEOUT_MS = 90_000;
+const POLL_MS = 50;
+
+export interface Site {
+  readonly hosts: Hosts;
+  /** In the order of the service hosts. */
+  readonly instances: readonly Daemon[];
+  readonly discovery: Discovery;
+}
+
+/** Resolves once both proxies serve requests from all instances. */
+export async function startSite(system: SystemName, consulProgram: string): Promise<Site> {
+  await createBridge();
+  const hosts: Hosts = {
+    store: await Host.create('store', 2),
+    proxy: await Host.create('proxy', 3),
+    services: [await Host.create('web1', 11), await Host.create('web2', 12), await Host.create('web3', 13)],
+  };
+  const instances = hosts.services.map((host) => host.start('web', [process.execPath, INSTANCE, `${INSTANCE_PORT}`]));
+  const discovery = system === 'roster' ? startRoster(hosts) : startConsul(hosts, consulProgram);
+  if (!(await waitFor(() => proxiesList(hosts.services), START_TIMEOUT_MS))) {
+    throw new Error('the instances were not rendered into the proxy configurations');
+  }
+  // Lets the last reload command finish, so that it cannot signal a proxy that is still starting.
+  await sleep(500);
+  for (const { name, command, port } of PROXIES) {
+    hosts.proxy.start(name, command);
+    const responds = async (): Promise<boolean> => (await sendRequest(hosts.proxy.address, port)).ok;
+    if (!(await waitFor(responds, START_TIMEOUT_MS))) throw new Error(`${name} did not start`);
+  }
+  return { hosts, instances, discovery };
+}
+
+/** Whether both proxy configurations list exactly the instances on `hosts`. */
+export function proxiesList(hosts: readonly Host[]): boolean {
+  const expected = hosts.map(({ address }) => address).join();
+  return PROXIES.every((proxy) => listedAddresses(proxy).join() === expected);
+}
+
+/** Resolves with false on timeout. */
+export async function waitFor(condition: () => boolean | Promise<boolean>, timeoutMs: number): Promise<boolean> {
+  for (const deadlineMs = performance.now() + timeoutMs; performance.now() < deadlineMs; await sleep(POLL_MS)) {
+    if (await condition()) return true;
+  }
+  return false;
+}

@@ -1,0 +1,47 @@
+/** Open-loop HTTP traffic through one proxy. */
+import { connect } from 'node:net';
+
+export const REQUESTS_PER_SECOND = 50;
+export const DEADLINE_MS = 5_000;
+/** The shorter of the proxies' connect timeouts, so a request that waited for a lost host counts as slow. */
+export const SLOW_MS = 1_000;
+
+export interface Outcome {
+  /** Both times are from `performance.now()`. */
+  readonly sentMs: number;
+  readonly endedMs: number;
+  readonly ok: boolean;
+}
+
+/** Sends a request on a new connection. Uses a plain socket, which takes much less CPU time than the HTTP client. */
+export function sendRequest(host: string, port: number): Promise<Outcome> {
+  const sentMs = performance.now();
+  return new Promise((resolve) => {
+    let response = '';
+    const socket = connect(port, host).setEncoding('latin1');
+    const deadline = setTimeout(() => socket.destroy(), DEADLINE_MS);
+    socket.on('data', (chunk: string) => {
+      response += chunk;
+    });
+    socket.on('error', () => {});
+    socket.on('close', () => {
+      clearTimeout(deadline);
+      resolve({ sentMs, endedMs: performance.now(), ok: /^HTTP\/1\.\d 200 .*\r\n\r\nok$/s.test(response) });
+    });
+    socket.write('GET / HTTP/1.0\r\n\r\n');
+  });
+}
+
+/** Returns a function that stops the traffic and waits for all outcomes. */
+export function startTraffic(host: string, port: number): () => Promise<Outcome[]> {
+  const startMs = performance.now();
+  const requests: Promise<Outcome>[] = [];
+  const timer = setInterval(() => {
+    const due = Math.floor(((performance.now() - startMs) * REQUESTS_PER_SECOND) / 1000);
+    while (requests.length < due) requests.push(sendRequest(host, port));
+  }, 1000 / REQUESTS_PER_SECOND);
+  return () => {
+    clearInterval(timer);
+    return Promise.all(requests);
+  };
+}
