@@ -1,0 +1,30 @@
+/** A leader or lock key is never held, although the port in its value stays open. */
+import { check } from '../../sim/violation.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import { LEADER_PORT_MIN, LEASED_KEYS } from '../system/leader.ts';
+import type { Store } from '../system/store.ts';
+import { READER_MS, RECONNECT_MS } from './bounds.ts';
+import { describeView, type View } from './view.ts';
+
+export class LeasedKeys {
+  /** When the store last had each value, by `<list>:<port>`. */
+  readonly #storedMs = new Map<string, number>();
+
+  update(store: Store): void {
+    if (!store.isServing) return;
+    for (const [name, key] of Object.entries(LEASED_KEYS)) {
+      this.#storedMs.set(`${name}:${store.get(key)?.split(':')[1]}`, nowMs());
+    }
+  }
+
+  check(view: View): void {
+    if (view.connectedMs < RECONNECT_MS) return;
+    for (const port of view.ports ?? []) {
+      check(
+        port < LEADER_PORT_MIN || nowMs() - (this.#storedMs.get(`${view.name}:${port}`) ?? 0) <= READER_MS,
+        'leased-keys',
+        () => `${describeView(view)}, although the store no longer has the leased key with port ${port}`,
+      );
+    }
+  }
+}

@@ -1,0 +1,20 @@
+/** An instance that is dead or was removed on purpose leaves in time, and stays out. */
+import { check } from '../../sim/violation.ts';
+import { formatTime } from '../journal.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import { PROBE_MS, RECONNECT_MS } from './bounds.ts';
+import { describeView, type View } from './view.ts';
+
+export function checkRemovals(view: View): void {
+  const { reader, ports, connectedMs } = view;
+  for (const { instance, removals } of view.instances) {
+    for (const { cause, sinceMs, dueMs = Number.POSITIVE_INFINITY, informed } of removals.values()) {
+      if (nowMs() >= dueMs && connectedMs >= RECONNECT_MS + (cause === 'dead' ? PROBE_MS : 0)) informed.add(reader);
+      check(
+        !informed.has(reader) || !ports?.includes(instance.port),
+        'removal',
+        () => `${describeView(view)}, although ${instance.id} has been ${cause} since ${formatTime(sinceMs)}`,
+      );
+    }
+  }
+}

@@ -1,0 +1,16 @@
+import { nowMs } from '../platform/scheduler.ts';
+
+/** Measures for how long a condition has been true without interruption. */
+export class Stopwatch {
+  #sinceMs: number | undefined;
+
+  /** Negative while the condition is false. */
+  get ms(): number {
+    return this.#sinceMs === undefined ? -1 : nowMs() - this.#sinceMs;
+  }
+
+  update(condition: boolean): this {
+    this.#sinceMs = condition ? (this.#sinceMs ?? nowMs()) : undefined;
+    return this;
+  }
+}

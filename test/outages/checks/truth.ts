@@ -1,0 +1,95 @@
+/** What the outputs should say about each instance, derived only from the faults that were injected. */
+import { nowMs } from '../platform/scheduler.ts';
+import type { Fleet } from '../system/fleet.ts';
+import type { Host } from '../system/host.ts';
+import type { Instance } from '../system/instance.ts';
+import type { Reader } from '../system/reader.ts';
+import { AGENT_MS, EXPIRY_MS, PROBE_MS, READER_MS, RECONNECT_MS } from './bounds.ts';
+import { Stopwatch } from './stopwatch.ts';
+
+const CAUSES = {
+  dead: (instance) => !instance.isRunning,
+  unhealthy: (instance) => !instance.isHealthy,
+  deregistered: (instance) => instance.isDeregistered,
+  drained: (instance) => instance.isDrained,
+  forgotten: (instance) => instance.isForgotten,
+  stopped: (_, host) => host.agent === 'stopping' || host.agent === 'stopped',
+} satisfies Record<string, (instance: Instance, host: Host) => boolean>;
+
+/** One reason for which an instance must not be listed. */
+export interface Removal {
+  readonly cause: keyof typeof CAUSES;
+  readonly sinceMs: number;
+  /** When a connected reader must have dropped the instance. Undefined while the store cannot know of the removal. */
+  dueMs: number | undefined;
+  /** Whether a restore or rebuild has erased a removal that nobody repeats. */
+  isErased: boolean;
+  /** The readers that have had the time to apply it. */
+  readonly informed: Set<Reader>;
+}
+
+export class InstanceTruth {
+  readonly instance: Instance;
+  readonly host: Host;
+  readonly removals = new Map<Removal['cause'], Removal>();
+  /** Nothing speaks against listing it. */
+  readonly usable = new Stopwatch();
+  /** Its agent is running and can use the store. */
+  readonly connected = new Stopwatch();
+  /** The store is serving, but receives no renewals. */
+  readonly #silent = new Stopwatch();
+  /** The agent is running or stopping, and can use the store. */
+  readonly #audible = new Stopwatch();
+
+  constructor(instance: Instance, host: Host) {
+    this.instance = instance;
+    this.host = host;
+  }
+
+  update(fleet: Fleet): void {
+    const { instance, host } = this;
+    const hasStore = fleet.canUseStore(host.ip);
+    const isAudible = hasStore && (host.agent === 'running' || host.agent === 'stopping');
+    const couldTell = hasStore && this.#audible.ms >= RECONNECT_MS;
+    this.connected.update(hasStore && host.agent === 'running');
+    this.#silent.update(fleet.store.isServing && !isAudible);
+    this.#audible.update(isAudible);
+    if (isAudible) instance.isForgotten = false;
+    for (const cause of Object.keys(CAUSES) as Removal['cause'][]) {
+      if (!CAUSES[cause](instance, host)) {
+        this.removals.delete(cause);
+        continue;
+      }
+      const removal = this.removals.get(cause) ?? newRemoval(cause);
+      this.removals.set(cause, removal);
+      removal.dueMs ??= this.#findDue(removal, couldTell);
+    }
+    this.usable.update(this.removals.size === 0);
+  }
+
+  /** The store has gone back to its state at `backupMs`, or to an empty one. */
+  rollBack(backupMs: number | undefined): void {
+    for (const removal of this.removals.values()) {
+      if (backupMs !== undefined && removal.dueMs !== undefined && removal.dueMs <= backupMs) continue;
+      removal.dueMs = undefined;
+      removal.isErased = true;
+      // A backup can bring the instance back, and readers cannot tell that from a registration.
+      if (backupMs !== undefined) removal.informed.clear();
+    }
+  }
+
+  #findDue({ cause, sinceMs, isErased }: Removal, couldTell: boolean): number | undefined {
+    const dueMs = nowMs() + READER_MS;
+    if (cause === 'forgotten') return isErased ? undefined : dueMs;
+    // Exception: an agent that stops while it is cut off cannot tell anyone.
+    if (cause === 'stopped') return couldTell && this.host.agent === 'stopped' && !isErased ? dueMs : undefined;
+    if (this.connected.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_MS) return dueMs;
+    // Exception: only the agent knows of a failed check or a deregistration.
+    if (this.#silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
+    return cause === 'dead' ? nowMs() + PROBE_MS : dueMs;
+  }
+}
+
+function newRemoval(cause: Removal['cause']): Removal {
+  return { cause, sinceMs: nowMs(), dueMs: undefined, isErased: false, informed: new Set() };
+}

@@ -1,0 +1,115 @@
+/** Failures and restarts of agents, readers, instances and hosts. */
+import { partition } from '../platform/network.ts';
+import type { Host } from '../system/host.ts';
+import type { Instance } from '../system/instance.ts';
+import type { Fault, FaultContext } from './context.ts';
+
+const RESTART_MS = [200, 3_000] as const;
+const FLAP_MS = [500, 6_000] as const;
+
+/** Applies `fault` to one, some or all hosts at once, and starts their agents again afterwards. */
+function onHosts(fault: (context: FaultContext, host: Host) => Promise<void>): Fault {
+  return async (context) => {
+    const run = async (host: Host) => {
+      await fault(context, host);
+      await host.startAgent();
+      context.note(`start the agent of ${host.name}`);
+    };
+    await Promise.all(context.pickSome(context.fleet.hosts).map((host) => context.ifFree(host, () => run(host))));
+  };
+}
+
+/** Applies `fault` to one, some or all instances of a service at once. */
+function onInstances(fault: (context: FaultContext, instance: Instance, host: Host) => Promise<void>): Fault {
+  return async (context) => {
+    const { name } = context.pick(context.fleet.instances);
+    const chosen = context.pickSome(context.checker.truths.filter(({ instance }) => instance.name === name));
+    await Promise.all(
+      chosen.map(({ instance, host }) => context.ifFree(instance, () => fault(context, instance, host))),
+    );
+  };
+}
+
+async function failCheck(context: FaultContext, instance: Instance, durationMs?: typeof FLAP_MS): Promise<void> {
+  instance.isHealthy = false;
+  context.note(`fail the check of ${instance.id}`);
+  await context.wait(durationMs);
+  instance.isHealthy = true;
+  context.note(`pass the check of ${instance.id}`);
+}
+
+export const PROCESS_FAULTS = {
+  restartAgents: onHosts(async (context, host) => {
+    const stopped = host.stopAgent('keep');
+    context.note(`stop the agent of ${host.name} for a restart`);
+    await stopped;
+    await context.wait(RESTART_MS);
+  }),
+
+  stopAgents: onHosts(async (context, host) => {
+    const stopped = host.stopAgent('release');
+    context.note(`stop the agent of ${host.name}`);
+    await stopped;
+    context.note(`the agent of ${host.name} has exited`);
+    await context.wait();
+  }),
+
+  killAgents: onHosts(async (context, host) => {
+    host.killAgent();
+    context.note(`kill the agent of ${host.name}`);
+    await context.wait();
+  }),
+
+  killHosts: onHosts(async (context, host) => {
+    const heal = partition((ip) => ip === host.ip);
+    host.killAgent();
+    for (const instance of host.instances) instance.kill();
+    context.note(`power off ${host.name}`);
+    await context.wait();
+    heal();
+    for (const instance of host.instances) instance.start();
+    context.note(`power on ${host.name}`);
+  }),
+
+  killInstances: onInstances(async (context, instance) => {
+    instance.kill();
+    context.note(`kill ${instance.id}`);
+    await context.wait();
+    instance.start();
+    context.note(`start ${instance.id}`);
+  }),
+
+  deregisterInstances: onInstances(async (context, instance, host) => {
+    instance.isDeregistered = true;
+    host.reportInstances();
+    context.note(`deregister ${instance.id}`);
+    await context.wait();
+    // Some stay deregistered, so that the final state differs from the first.
+    if (context.prng.int(4) === 0) return;
+    instance.isDeregistered = false;
+    host.reportInstances();
+    context.note(`register ${instance.id}`);
+  }),
+
+  failChecks: onInstances((context, instance) => failCheck(context, instance)),
+
+  flapChecks: onInstances(async (context, instance) => {
+    for (let flaps = 2 + context.prng.int(6); flaps > 0; flaps--) {
+      await failCheck(context, instance, FLAP_MS);
+      await context.wait(FLAP_MS);
+    }
+  }),
+
+  async restartReaders(context) {
+    const restarts = context.pickSome(context.fleet.readers).map((reader) =>
+      context.ifFree(reader, async () => {
+        reader.kill();
+        context.note(`kill ${reader.name}`);
+        await context.wait(context.pick([RESTART_MS, RESTART_MS, undefined]));
+        await reader.start();
+        context.note(`start ${reader.name}`);
+      }),
+    );
+    await Promise.all(restarts);
+  },
+} satisfies Record<string, Fault>;

@@ -1,0 +1,41 @@
+/** Files in memory, because real I/O would complete at an arbitrary virtual time. */
+import fs from 'node:fs/promises';
+
+export const SIMULATED_DIRECTORY = '/simulated';
+
+const files = new Map<string, string>();
+
+export const resetFiles = (): void => files.clear();
+
+function read(path: string): string {
+  const text = files.get(path);
+  if (text === undefined) throw Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
+  return text;
+}
+
+const operations = {
+  readFile: read,
+  writeFile: (path: string, text: string) => void files.set(path, text),
+  mkdir() {},
+  rm: (path: string) => void files.delete(path),
+  rename(from: string, to: string) {
+    files.set(to, read(from));
+    files.delete(from);
+  },
+  open: (path: string) => ({
+    writeFile: async (text: string) => void files.set(path, text),
+    async sync() {},
+    async close() {},
+  }),
+};
+
+/** Other paths stay real, because the module loader reads them. */
+export function installFiles(): void {
+  type Operation = (path: unknown, ...args: unknown[]) => unknown;
+  const module = fs as unknown as Record<string, Operation>;
+  for (const [name, simulated] of Object.entries(operations)) {
+    const real = module[name]!;
+    module[name] = async (path, ...args) =>
+      (String(path).startsWith(SIMULATED_DIRECTORY) ? (simulated as Operation) : real)(path, ...args);
+  }
+}

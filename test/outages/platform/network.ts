@@ -1,0 +1,92 @@
+/** Hosts, their listening ports, and silent partitions between them. */
+import { after, type Process } from './scheduler.ts';
+
+const LATENCY_MS_MAX = 5;
+/** Interval at which TCP retransmits during a partition. */
+export const RETRANSMIT_MS = 1_000;
+
+/** Returns whether packets between two hosts are dropped. */
+export type Partition = (a: string, b: string) => boolean;
+
+/** One end of a connection. It receives objects instead of bytes. */
+export interface Peer {
+  readonly process: Process;
+  receive(frame: unknown): void;
+  /** The other end has closed the connection. */
+  closed(): void;
+}
+
+/** Accepts a connection, and returns the server's end if it reads from it. */
+export type Listener = (toClient: Pipe) => Peer | undefined;
+
+const partitions = new Set<Partition>();
+const listeners = new Map<string, Listener>();
+
+export const latencyMs = (): number => 1 + Math.floor(Math.random() * LATENCY_MS_MAX);
+export const listenerAt = (host: string, port: number): Listener | undefined => listeners.get(`${host}:${port}`);
+
+export function resetNetwork(): void {
+  partitions.clear();
+  listeners.clear();
+}
+
+export function canReach(a: string, b: string): boolean {
+  if (a !== b) for (const drops of partitions) if (drops(a, b) || drops(b, a)) return false;
+  return true;
+}
+
+/** Returns a function that heals the partition. */
+export function partition(drops: Partition): () => void {
+  partitions.add(drops);
+  return () => void partitions.delete(drops);
+}
+
+/** Returns a function that closes the port. */
+export function listen(host: string, port: number, listener: Listener = () => undefined): () => void {
+  listeners.set(`${host}:${port}`, listener);
+  return () => void listeners.delete(`${host}:${port}`);
+}
+
+const FIN = Symbol('FIN');
+
+/** One direction of a TCP connection: ordered, and delayed by partitions. */
+export class Pipe {
+  to: Peer | undefined;
+  readonly #hosts: readonly [string, string];
+  #queue: unknown[] = [];
+  #isClosed = false;
+  #isFlushDue = false;
+
+  constructor(from: string, to: string) {
+    this.#hosts = [from, to];
+  }
+
+  send(frame: unknown): void {
+    if (this.#isClosed) return;
+    this.#queue.push(frame);
+    if (!this.#isFlushDue) this.#flushAfter(latencyMs());
+  }
+
+  /** Frames that are waiting for a partition to heal are lost. */
+  close(): void {
+    if (this.#isClosed) return;
+    if (!canReach(...this.#hosts)) this.#queue = [];
+    this.send(FIN);
+    this.#isClosed = true;
+  }
+
+  #flushAfter(delayMs: number): void {
+    this.#isFlushDue = true;
+    after(delayMs, () => this.#flush());
+  }
+
+  #flush(): void {
+    const { to } = this;
+    this.#isFlushDue = false;
+    if (to === undefined || !to.process.isAlive) return;
+    if (!canReach(...this.#hosts)) return this.#flushAfter(RETRANSMIT_MS);
+    for (const frame of this.#queue.splice(0)) {
+      to.process.schedule(0, () => (frame === FIN ? to.closed() : to.receive(frame)));
+    }
+  }
+}

@@ -1,0 +1,30 @@
+/** Runs seeds in worker processes, because the simulation replaces globals. */
+import { fork } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import type { Outcome, Task } from './task.ts';
+
+const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
+/** A seed takes about a second. This limit ends a synchronous loop. */
+const SEED_MS_MAX = 120_000;
+
+/** Runs tasks in one worker until there are none left. Several calls can share an iterator. */
+export async function* runTasks(tasks: Iterable<Task>, bug?: string): AsyncGenerator<Outcome> {
+  const worker = fork(WORKER, bug === undefined ? [] : [bug]);
+  try {
+    for (const task of tasks) {
+      const timer = setTimeout(() => worker.kill('SIGKILL'), SEED_MS_MAX);
+      yield await new Promise<Outcome>((resolve, reject) => {
+        worker.once('message', resolve);
+        worker.once('exit', (code, signal) =>
+          reject(new Error(`seed ${task.seed}: worker exited with ${code ?? signal}`)),
+        );
+        worker.send(task);
+      }).finally(() => {
+        clearTimeout(timer);
+        worker.removeAllListeners('exit');
+      });
+    }
+  } finally {
+    worker.kill('SIGKILL');
+  }
+}
