@@ -84,7 +84,10 @@ export class Pipe {
     const { to } = this;
     this.#isFlushDue = false;
     if (to === undefined || !to.process.isAlive) return;
-    if (!canReach(...this.#hosts)) return this.#flushAfter(RETRANSMIT_MS);
+    if (!canReach(...this.#hosts)) {
+      this.#flushAfter(RETRANSMIT_MS);
+      return;
+    }
     for (const frame of this.#queue.splice(0)) {
       to.process.schedule(0, () => (frame === FIN ? to.closed() : to.receive(frame)));
     }

@@ -11,10 +11,10 @@ const TASKS_PER_TURN = 512;
 const TASKS_MAX = 3_000_000;
 
 let timeline = new Timeline();
-let running: Process | undefined;
+const cpu: { running?: Process } = {};
 
 export const nowMs = (): number => timeline.nowMs;
-export const currentProcess = (): Process => running!;
+export const currentProcess = (): Process => cpu.running!;
 
 /** Runs `task` outside of any process, as the kernel does. */
 export function after(delayMs: number, task: () => void): void {
@@ -36,7 +36,7 @@ export class Process {
   schedule(delayMs: number, task: () => void): void {
     timeline.after(delayMs, () => {
       if (!this.isAlive) return;
-      running = this;
+      cpu.running = this;
       if (this.#backlog === undefined) task();
       else this.#backlog.push(task);
     });

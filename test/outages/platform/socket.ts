@@ -69,9 +69,15 @@ export class Socket extends EventEmitter implements Peer {
   #connect(target: Target): void {
     const { host } = this.process;
     if (this.destroyed) return;
-    if (!canReach(host, target.host)) return this.process.schedule(RETRANSMIT_MS, () => this.#connect(target));
+    if (!canReach(host, target.host)) {
+      this.process.schedule(RETRANSMIT_MS, () => this.#connect(target));
+      return;
+    }
     const accept = listenerAt(target.host, target.port);
-    if (accept === undefined) return void this.destroy(socketError('ECONNREFUSED', target));
+    if (accept === undefined) {
+      this.destroy(socketError('ECONNREFUSED', target));
+      return;
+    }
     const back = new Pipe(target.host, host);
     back.to = this;
     this.#out = new Pipe(host, target.host);

@@ -49,7 +49,7 @@ const dns: Output = ({ client, log, show }) => {
   const catalog = new Catalog(client, '/catalog/', log);
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   const query = async (name: string) => {
-    const { rcode, answers } = await zone.answer({ name: `${name}.service.roster`, type: 'SRV' });
+    const { rcode, answers } = await Promise.resolve(zone.answer({ name: `${name}.service.roster`, type: 'SRV' }));
     if (rcode !== 'SERVFAIL')
       show(
         name,

@@ -21,7 +21,10 @@ export class RpcConnection implements Peer {
   }
 
   receive(frame: Frame): void {
-    if (!('id' in frame)) return this.#send(frame);
+    if (!('id' in frame)) {
+      this.#send(frame);
+      return;
+    }
     const call = this.#calls.get(frame.id);
     if (frame.type === 'headers') this.#open(frame.id, frame.headers);
     else if (frame.type === 'data') call?.message(frame.bytes.subarray(PREFIX_BYTES));
@@ -64,7 +67,10 @@ export class RpcConnection implements Peer {
       this.#send({ type: 'trailers', id, headers: status });
     };
     const respond = (result: object): void => {
-      if (result instanceof RosterError) return end(result);
+      if (result instanceof RosterError) {
+        end(result);
+        return;
+      }
       send(result);
       end();
     };
