@@ -4,6 +4,7 @@
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { readBootId } from '../../../lib/host/boot.ts';
 import { systemCode } from './disk-error.ts';
 
 const NAME = /^lock\.(\d+)\.(\d+)\.([0-9a-f-]+)$/;
@@ -70,9 +71,5 @@ function startTime(pid: number): number | undefined {
 
 /** Changes with every boot, so that pid and start time identify a process. '0' if the system has none. */
 function bootId(): string {
-  try {
-    return fs.readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
-  } catch {
-    return '0';
-  }
+  return readBootId() || '0';
 }

@@ -1,0 +1,16 @@
+/** The identity and the clock of the host's current boot. */
+import { readFileSync } from 'node:fs';
+
+/** Returns a string that changes with every boot; empty if the system has none. */
+export function readBootId(): string {
+  try {
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
+  } catch {
+    return '';
+  }
+}
+
+/** Unlike `performance.now()`, this clock is shared by all processes. Unlike `Date.now()`, it never jumps. */
+export function monotonicMs(): number {
+  return Number(process.hrtime.bigint() / 1_000_000n);
+}
