@@ -11,7 +11,7 @@ import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../a
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import { anyAddress } from '../health/forbidden.ts';
 import { tcpProbe } from '../health/probes.ts';
-import type { Service } from '../service.ts';
+import type { Service, ServiceChange } from '../service.ts';
 import type { Sink, Source, SourceContext } from '../source.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Stop } from './stop.ts';
@@ -53,7 +53,7 @@ export type ExecParts = AgentStore & {
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
   /** Standard streams of the command; default: `inherit`. */
   stdio?: 'inherit' | 'ignore';
-  /** Called when the command listens and its service is registered. */
+  /** Called when the command listens and its service is registered as `up`. */
   onReady?: () => void;
 };
 
@@ -67,11 +67,27 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
   const source = new CommandSource(service, options.checks ?? []);
   const markerWriter = `${options.hostname}/${service?.name}/${service?.id}`;
+  let onUp = (): void => {};
+  // `agent.ready` waits only for the first result of a check, which may be a failure.
+  const up =
+    service !== undefined && options.checks?.length ? new Promise<void>((resolve) => (onUp = resolve)) : undefined;
+  const onChange = (change: ServiceChange): void => {
+    options.onChange?.(change);
+    if (change.kind !== 'down' && change.service.state === 'up') onUp();
+  };
   const agent = await startAgent(
-    { ...options, markerWriter, sources: [source], sweepUnleased: false, coalesceMs: 0, callTimeoutMs: FAREWELL_MS },
+    {
+      ...options,
+      markerWriter,
+      onChange,
+      sources: [source],
+      sweepUnleased: false,
+      coalesceMs: 0,
+      callTimeoutMs: FAREWELL_MS,
+    },
     parts,
   );
-  void agent.ready.then(parts.onReady);
+  void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
   const stop = new Stop({
     signal: (name) => void group.signal(name),
     async drain() {

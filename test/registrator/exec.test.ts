@@ -46,6 +46,7 @@ describe('a wrapped command', () => {
   let log: ReturnType<typeof recordingLog>;
   let running: Promise<number> | undefined;
   const stop = new AbortController();
+  let readyCalls = 0;
 
   beforeAll(async () => {
     store = await startStore();
@@ -68,6 +69,7 @@ describe('a wrapped command', () => {
     signals = new EventEmitter();
     log = recordingLog();
     running = undefined;
+    readyCalls = 0;
   });
   afterEach(async () => {
     // A test that fails halfway must not leave its child process running.
@@ -79,7 +81,7 @@ describe('a wrapped command', () => {
     const command = [process.execPath, '-e', SERVER, notes, String(args.delay ?? 0), String(args.code ?? 0)] as const;
     running = runExec(
       { command: [...command], port, hostname: 'h1', layouts: at(prefix), name: 'app', address: LOOPBACK, ...over },
-      { client: through, log, signals, stdio: 'ignore' },
+      { client: through, log, signals, stdio: 'ignore', onReady: () => void readyCalls++ },
     );
     return running;
   }
@@ -111,6 +113,22 @@ describe('a wrapped command', () => {
     await expect(listens(port)).resolves.toBe(true);
     signals.emit('SIGUSR2');
     await registered();
+  });
+
+  it.each(['address', 'json'])('is ready only once it is registered as up in the %s layout', async (layout) => {
+    const script = `let status = 503;
+      process.on('SIGUSR2', () => (status = 200));
+      require('node:http').createServer((_, response) => {
+        require('node:fs').appendFileSync(process.argv[1], 'probe\\n');
+        response.writeHead(status).end();
+      }).listen(process.env.PORT, '127.0.0.1');`;
+    const layouts = [parseLayout(`${layout}:${prefix}`)];
+    void exec({ command: [process.execPath, '-e', script, notes], layouts, checks: [{ http: '/', interval: 100 }] });
+    await eventually('several failed probes', async () => (await noted()).length >= 8);
+    expect(readyCalls).toBe(0);
+    signals.emit('SIGUSR2');
+    await eventually('ready', () => readyCalls === 1);
+    expect(Object.values(await pairs())).toEqual([expect.stringMatching(/^127|"state":"up"/)]);
   });
 
   it('is deregistered before it receives the stop signal, by the drain time', async () => {
