@@ -19,6 +19,8 @@ import { DockerSource } from './docker/source.ts';
 import { SwarmSource } from './docker/swarm-source.ts';
 import { FileSource } from './files/source.ts';
 import type { CheckContext } from './health/definition.ts';
+import { createUsableFinder } from './health/find-usable.ts';
+import { type FindUsable, FlapDamper } from './health/flap-damper.ts';
 import { anyAddress, guardedResolver } from './health/forbidden.ts';
 import { Heartbeats } from './health/heartbeats.ts';
 import { HealthMonitor } from './health/monitor.ts';
@@ -28,6 +30,8 @@ import type { SuffixPolicy } from './metadata/naming.ts';
 import { Reports } from './reports.ts';
 import type { Service, ServiceChange } from './service.ts';
 import type { Sink, Source, SourceContext } from './source.ts';
+import { AgentMemory } from './state/agent-memory.ts';
+import { StateFile } from './state/state-file.ts';
 import { entriesOf, faultReporter } from './write/entries.ts';
 import { EtcdRegistry, type StoreClient } from './write/etcd-registry.ts';
 import { type Layout, parseLayout } from './write/layouts.ts';
@@ -95,6 +99,8 @@ export interface AgentOptions {
   dockerTls?: Pem;
   /** Directory of service definition files to follow. */
   files?: string;
+  /** Directory in which check state and maintenance are saved for the next agent process. */
+  stateDir?: string | undefined;
   /** Allow health checks of link-local and cloud metadata addresses. */
   allowLinkLocalChecks?: boolean;
   /** Additional sources, which are closed with the agent. */
@@ -167,7 +173,8 @@ export async function startAgent(
   const markerClient = 'registry' in parts ? parts.markers : parts.client;
   let known = false;
   let onChange = (): void => {};
-  const gathered = gatherServices(options, log, () => onChange());
+  const registry = 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client);
+  const gathered = gatherServices(options, log, () => onChange(), createUsableFinder(registry, layouts));
   const { state } = gathered;
   const reconciler = new Reconciler(
     {
@@ -180,7 +187,7 @@ export async function startAgent(
       sweepUnleased: options.sweepUnleased ?? options.docker !== undefined,
     },
     {
-      registry: 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client),
+      registry,
       log,
       desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
       complete: () => known && state.complete,
@@ -218,6 +225,8 @@ export async function startAgent(
     flush: (timeoutMs) => reconciler.flush(timeoutMs),
     async close(policy = { kind: 'release' }, hurry) {
       gathering.abort();
+      // Saved first, so that a process that is killed while it deregisters leaves no healthy state behind.
+      const saved = gathered.saveState(policy.kind === 'keep' || policy.kind === 'restart');
       if (policy.kind === 'drain' && state.services().size > 0) {
         state.drain();
         await reconciler.flush(callTimeoutMs);
@@ -225,7 +234,7 @@ export async function startAgent(
       }
       // Remove the keys first, because a source that closes slowly must not keep dead services registered.
       await reconciler.close(policy.kind === 'drain' ? 'release' : policy.kind);
-      await gathered.close();
+      await Promise.all([gathered.close(), saved]);
     },
   };
 }
@@ -236,15 +245,34 @@ export interface Gathered {
   readonly heartbeats: Heartbeats;
   /** Resolves when every source has reported and every check has had enough probes to pass. */
   readonly ready: Promise<void>;
+  /** Writes the state file for the last time, if there is a state directory. */
+  saveState(staysRegistered: boolean): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Starts all sources and checks, without a store. `onChange` is called when the services may have changed. */
-export function gatherServices(options: AgentOptions, log: Logger, onChange: () => void): Gathered {
-  const { withdrawPercentMax: percent = 100 } = options;
-  const guard = percent < 100 ? new WithdrawalGuard(percent, log) : undefined;
-  const state = new DesiredState(log, onChange, guard);
-  const monitor = new HealthMonitor((...report) => state.set(...report), log);
+/**
+ * Starts all sources and checks, without a store. `onChange` is called when the services may have changed.
+ * Flapping instances are delayed only with `findUsable`.
+ */
+export function gatherServices(
+  options: AgentOptions,
+  log: Logger,
+  onChange: () => void,
+  findUsable?: FindUsable,
+): Gathered {
+  const { withdrawPercentMax: percent = 100, stateDir, ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
+  const guard = percent < 100 ? new WithdrawalGuard(percent, log, () => memory?.noteChange()) : undefined;
+  const damper = findUsable && new FlapDamper(findUsable, onChange, log);
+  const onStateChange = (): void => {
+    memory?.noteChange();
+    onChange();
+  };
+  const state = new DesiredState(log, onStateChange, guard, damper);
+  const memory: AgentMemory | undefined =
+    stateDir === undefined
+      ? undefined
+      : new AgentMemory(new StateFile(stateDir, log), ttlSeconds * 1_000, { state, guard });
+  const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
   const heartbeats = new Heartbeats();
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? anyAddress : guardedResolver() };
   const sources = makeSources(options, checks, log);
@@ -253,6 +281,7 @@ export function gatherServices(options: AgentOptions, log: Logger, onChange: () 
     hostname: options.hostname,
     tags: options.tags ?? [],
     checks,
+    memory,
     log,
     ownAddress: () => ownAddress(options),
   };
@@ -270,8 +299,13 @@ export function gatherServices(options: AgentOptions, log: Logger, onChange: () 
     state,
     heartbeats,
     // Until its checks have a result, a running service looks unwanted, and its key of a previous run would be removed.
-    ready: Promise.all(reported).then(() => monitor.decided()),
+    ready: Promise.all(reported).then(() => {
+      memory?.dropUnclaimed();
+      return monitor.decided();
+    }),
+    saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {
+      damper?.close();
       monitor.close();
       await Promise.all(sources.map((source) => source.close()));
     },

@@ -6,9 +6,13 @@
 import type { Logger } from '../lib/host/log.ts';
 import type { HostCheck } from '../model/services/instance.ts';
 import type { Override } from '../model/services/override.ts';
+import type { FlapDamper } from './health/flap-damper.ts';
 import { HostState } from './health/host-state.ts';
 import type { WithdrawalGuard } from './health/withdrawal-guard.ts';
 import type { Service } from './service.ts';
+
+/** Limit on the services in maintenance, which outlasts its service. The oldest entry is dropped first. */
+export const MAINTAINED_MAX = 10_000;
 
 /** Returns `<name>/<id>`, which identifies a service. */
 export function fullName({ name, id }: Pick<Service, 'name' | 'id'>): string {
@@ -19,17 +23,19 @@ export class DesiredState {
   readonly #log: Logger;
   readonly #onChange: () => void;
   readonly #guard: WithdrawalGuard | undefined;
+  readonly #damper: FlapDamper | undefined;
   readonly #groups = new Map<string, readonly Service[]>();
   readonly #incomplete = new Set<string>();
   /** The reasons by service. */
-  readonly #maintained = new Map<string, string>();
+  #maintained = new Map<string, string>();
   #host = new HostState([]);
   #overrides: ReadonlyMap<string, Override> = new Map();
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
 
   /** `onChange` is called after every update that can change {@link services}. */
-  constructor(log: Logger, onChange: () => void, guard?: WithdrawalGuard) {
+  constructor(log: Logger, onChange: () => void, guard?: WithdrawalGuard, damper?: FlapDamper) {
+    this.#damper = damper;
     this.#guard = guard;
     this.#log = log;
     this.#onChange = onChange;
@@ -62,8 +68,20 @@ export class DesiredState {
     // The first reason stays, as in Consul.
     if (on) this.#maintained.set(service, this.#maintained.get(service) ?? reason);
     else this.#maintained.delete(service);
+    const [oldest] = this.#maintained.keys();
+    if (this.#maintained.size > MAINTAINED_MAX) this.#maintained.delete(oldest!);
     this.#onChange();
     return true;
+  }
+
+  /** The reasons of the services in maintenance, by {@link fullName}. */
+  get maintenance(): ReadonlyMap<string, string> {
+    return this.#maintained;
+  }
+
+  /** Sets the maintenance of the previous agent process, before any service is reported. */
+  restoreMaintenance(reasons: Iterable<readonly [string, string]>): void {
+    this.#maintained = new Map(reasons);
   }
 
   /** Sets the checks of the host, which count for all services, also for those that come later. */
@@ -99,7 +117,9 @@ export class DesiredState {
       }
     }
     this.#conflicts = conflicts;
-    return this.#guard?.apply(wanted) ?? wanted;
+    // The guard comes last, so that delayed instances count toward its limit.
+    const damped = this.#damper?.apply(wanted) ?? wanted;
+    return this.#guard?.apply(damped) ?? damped;
   }
 
   #overridden(service: Service, name: string): Service {

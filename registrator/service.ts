@@ -12,6 +12,8 @@ export interface Service extends InstanceDefinition {
   readonly reads?: readonly string[];
   /** Its checks fail, but it stays `up`, because too many instances of the service fail at once. */
   readonly held?: true;
+  /** It is healthy again but flapping, so it stays `failing` until this time, in ISO 8601. */
+  readonly delayedUntil?: string;
   /** Why an operator has taken it out of use, if one has said so. */
   readonly reason?: string;
 }

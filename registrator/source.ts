@@ -7,6 +7,7 @@
 import type { Logger } from '../lib/host/log.ts';
 import type { HostCheck } from '../model/services/instance.ts';
 import type { CheckContext } from './health/definition.ts';
+import type { CheckMemory } from './health/monitor.ts';
 import type { Service } from './service.ts';
 
 /** Receives the services of a source. */
@@ -33,6 +34,8 @@ export interface SourceContext {
   readonly ownAddress: () => string | undefined;
   /** For `makeCheck` in health/definition.ts, which creates the `checks` of a service. */
   readonly checks: CheckContext;
+  /** For a source that runs checks itself. Undefined without a state directory. */
+  readonly memory?: CheckMemory | undefined;
   readonly log: Logger;
 }
 

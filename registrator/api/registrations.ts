@@ -227,6 +227,7 @@ export class Registrations implements Source {
       await this.#options.state!.save(fullName(entry.service), {
         ...entry.request,
         passing: passing === '' ? [] : passing.split('\n'),
+        hasDeadlines: true,
       });
     } catch (error) {
       throw new Refusal(500, `cannot save the registration to the state directory: ${messageOf(error)}`);
@@ -266,9 +267,11 @@ export class Registrations implements Source {
         const form = forms[saved?.form ?? ''];
         if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
         const entry = this.#entry(form(saved.body, this.#context!, true), saved);
-        // The service could not send heartbeats while the agent was down.
+        if (saved.hasDeadlines) entry.saved = saved.passing.join('\n');
+        // Version 0.2.0 saved no deadlines, so its passing checks get a full TTL.
+        const passing = saved.hasDeadlines ? [] : saved.passing;
         for (const check of entry.checks) {
-          if (saved.passing.includes(check.id)) check.report('passing', '', this.#context!.checks.heartbeats);
+          if (passing.includes(check.id)) check.report('passing', '', this.#context!.checks.heartbeats);
         }
         this.#adopt(entry);
       } catch (error) {

@@ -1,8 +1,9 @@
 /** Keeps registrations across restarts of the agent: one file for each, replaced as a whole. */
 import { createHash } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { replaceFile } from '../state/replace-file.ts';
 
 const saved = z.object({
   /** The form of the request: Roster's own, or Consul's. */
@@ -10,6 +11,11 @@ const saved = z.object({
   body: z.unknown(),
   /** Ids of the checks with a TTL that were passing. */
   passing: z.array(z.string()),
+  /**
+   * The heartbeat deadlines are in the agent's state file, and `passing` is only for a downgrade. Version 0.2.0 drops
+   * this field when it saves the registration.
+   */
+  hasDeadlines: z.boolean().optional(),
 });
 export type SavedRegistration = z.infer<typeof saved>;
 
@@ -44,15 +50,7 @@ export class StateFolder {
 
   /** Resolves when the registration of the service is on disk. */
   async save(service: string, registration: SavedRegistration): Promise<void> {
-    const path = this.#path(service);
-    const file = await open(`${path}.part`, 'w', 0o600);
-    try {
-      await file.writeFile(JSON.stringify(registration));
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
-    await rename(`${path}.part`, path);
+    await replaceFile(this.#path(service), JSON.stringify(registration));
   }
 
   async remove(service: string): Promise<void> {

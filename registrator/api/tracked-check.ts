@@ -1,7 +1,7 @@
 /** A check of a registered service together with its last result, which callers of the API can read. */
 
 import { messageOf } from '../../lib/host/log.ts';
-import { type Check, CheckWarning, Verdict } from '../health/check.ts';
+import { type Check, type CheckState, CheckWarning, type ProbeState, Verdict } from '../health/check.ts';
 import type { Heartbeats } from '../health/heartbeats.ts';
 
 export type CheckStatus = 'passing' | 'warning' | 'critical';
@@ -33,6 +33,7 @@ export class TrackedCheck {
   readonly #heartbeat: string | undefined;
   readonly #onResult: TrackedOptions['onResult'];
   readonly #verdict: Verdict;
+  #hasResult = false;
   #warned = false;
   #output = '';
   #criticalSinceMs = performance.now();
@@ -45,10 +46,12 @@ export class TrackedCheck {
     this.#heartbeat = heartbeat;
     this.#onResult = onResult;
     this.#verdict = new Verdict(check);
-    const run = async (timeoutMs: number): Promise<void> => {
+    const run = async (timeoutMs: number, signal?: AbortSignal): Promise<void> => {
       try {
-        await check.probe.run(timeoutMs);
+        await check.probe.run(timeoutMs, signal);
       } catch (error) {
+        // A canceled probe says nothing about the service.
+        if (signal?.aborted) throw error;
         this.#warned = error instanceof CheckWarning;
         this.#record(this.#warned, messageOf(error));
         throw error;
@@ -57,8 +60,20 @@ export class TrackedCheck {
       if (heartbeat === undefined) this.#warned = false;
       this.#record(true, heartbeat === undefined ? '' : this.#output);
     };
+    const save = (): ProbeState => ({
+      ...check.probe.save?.(),
+      result: { warning: this.#warned, output: this.#output },
+    });
+    const restore = (state: CheckState): void => {
+      check.probe.restore?.(state);
+      // A status that was reported to this process is newer.
+      if (this.#hasResult) return;
+      this.#verdict.restore(state.health);
+      this.#warned = state.result?.warning ?? false;
+      this.#output = state.result?.output ?? '';
+    };
     // Two equal checks of a service are told apart by the id, so that both get results.
-    this.check = { ...check, probe: { ...check.probe, text, details: [id, details], run } };
+    this.check = { ...check, probe: { ...check.probe, text, details: [id, details], run, save, restore } };
     this.key = JSON.stringify(this.check);
   }
 
@@ -92,6 +107,7 @@ export class TrackedCheck {
 
   #record(passed: boolean, output: string): void {
     const changed = this.#verdict.count(passed);
+    this.#hasResult = true;
     this.#output = output;
     if (changed && !passed) this.#criticalSinceMs = performance.now();
     this.#onResult(this);

@@ -79,6 +79,14 @@ export function checkViews(known: Known, node: string): Record<string, object> {
     const Notes = service.reason ?? noReason('service');
     views.push([id, { ...common, ...names, Status: 'critical', Notes, Output: '' }]);
   }
+  if (service.delayedUntil !== undefined && service.state === 'failing') {
+    const id = `_service_flapping:${serviceId}`;
+    const names = { CheckID: id, Name: 'Flap Damping', Type: '' };
+    views.push([
+      id,
+      { ...common, ...names, Status: 'critical', Notes: '', Output: service.failures?.[0]?.output ?? '' },
+    ]);
+  }
   return Object.fromEntries(views);
 }
 

@@ -10,11 +10,35 @@ export interface Probe {
   readonly details?: unknown;
   /**
    * Resolves if the service is healthy. Rejects with the reason if it is not, or after `timeoutMs`; with a {@link
-   * CheckWarning} if the service stays in use.
+   * CheckWarning} if the service stays in use. `signal` fires when the result is no longer needed.
    */
-  run(timeoutMs: number): Promise<void>;
+  run(timeoutMs: number, signal?: AbortSignal): Promise<void>;
   /** Calls `listener` when there is news, so that nobody waits for the next run. Returns a function that ends this. */
   onNews?(listener: () => void): () => void;
+  /** Returns what the probe itself remembers between runs. */
+  save?(): ProbeState;
+  /** Called before the first run, with the state of this check in the previous agent process. */
+  restore?(state: CheckState): void;
+}
+
+export interface Heartbeat {
+  /** Milliseconds on the host's monotonic clock, which all processes share until the next boot. */
+  readonly atMs: number;
+  /** Empty if the service reported that it is healthy. */
+  readonly failure: string;
+}
+
+export interface ProbeState {
+  readonly heartbeat?: Heartbeat | undefined;
+  /** The last result that API clients can read. */
+  readonly result?: { readonly warning: boolean; readonly output: string } | undefined;
+}
+
+/** The state of a check that survives an agent restart. */
+export interface CheckState extends ProbeState {
+  /** `unconfirmed`: the check was `up`, but possibly long ago, so the next result alone decides. */
+  readonly health: Health | 'unconfirmed';
+  readonly failure?: CheckFailure | undefined;
 }
 
 /** A problem that does not make the service fail. */
@@ -64,6 +88,7 @@ export class Verdict {
   readonly #rise: number;
   readonly #fall: number;
   #streak = 0;
+  #isUnconfirmed = false;
   health: Health;
 
   constructor({ rise, fall, initiallyUp }: Pick<Check, 'rise' | 'fall' | 'initiallyUp'>) {
@@ -72,8 +97,22 @@ export class Verdict {
     this.health = initiallyUp ? 'up' : 'starting';
   }
 
-  /** Counts one result. Returns true if it changed the health. */
+  /** Whether `health` is a restored `up` that still needs a result. */
+  get isUnconfirmed(): boolean {
+    return this.#isUnconfirmed;
+  }
+
+  restore(health: CheckState['health']): void {
+    this.#isUnconfirmed = health === 'unconfirmed';
+    this.health = health === 'unconfirmed' ? 'up' : health;
+  }
+
+  /** Counts one result. Returns true if it changed or confirmed the health. */
   count(passed: boolean): boolean {
+    if (this.#isUnconfirmed) {
+      this.restore(passed ? 'up' : 'failing');
+      return true;
+    }
     if (this.health === (passed ? 'up' : 'failing')) {
       this.#streak = 0;
       return false;

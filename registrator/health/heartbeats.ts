@@ -1,20 +1,18 @@
 /** Stores the heartbeats of services that report their own health. A service without a recent heartbeat fails. */
-import type { Probe } from './check.ts';
+import { monotonicMs } from '../../lib/host/boot.ts';
+import type { Heartbeat, Probe } from './check.ts';
 
 /** Limit on the services whose last heartbeat is kept. The oldest heartbeat is dropped first. */
 export const HEARTBEATS_MAX = 10_000;
 
 export class Heartbeats {
-  readonly #last = new Map<string, { atMs: number; failure: string }>();
+  readonly #last = new Map<string, Heartbeat>();
   /** By service. */
   readonly #listeners = new Map<string, Set<() => void>>();
 
   /** Records a heartbeat of the service `name/id`; `failure` is the reason if it is not healthy. */
   beat(service: string, failure = ''): void {
-    this.#last.delete(service);
-    this.#last.set(service, { atMs: performance.now(), failure });
-    const [oldest] = this.#last.keys();
-    if (this.#last.size > HEARTBEATS_MAX) this.#last.delete(oldest!);
+    this.#record(service, { atMs: monotonicMs(), failure });
     for (const listener of this.#listeners.get(service) ?? []) listener();
   }
 
@@ -23,18 +21,29 @@ export class Heartbeats {
    * service has this time from the first run on to send one.
    */
   probe(service: string, ttlMs: number, initiallyUp = false): Probe {
-    let first: { atMs: number; failure: string } | undefined;
+    let first: Heartbeat | undefined;
     return {
       text: `heartbeat from ${service} within ${ttlMs} ms`,
       run: async () => {
-        if (initiallyUp) first ??= { atMs: performance.now(), failure: '' };
+        if (initiallyUp) first ??= { atMs: monotonicMs(), failure: '' };
         const last = this.#last.get(service) ?? first;
         if (last === undefined) throw new Error('no heartbeat yet');
         if (last.failure !== '') throw new Error(last.failure);
-        if (performance.now() - last.atMs > ttlMs) throw new Error(`no heartbeat for ${ttlMs} ms`);
+        if (monotonicMs() - last.atMs > ttlMs) throw new Error(`no heartbeat for ${ttlMs} ms`);
       },
       onNews: (listener) => this.#listen(service, listener),
+      save: () => ({ heartbeat: this.#last.get(service) ?? first }),
+      restore: ({ heartbeat }) => {
+        if (heartbeat !== undefined && !this.#last.has(service)) this.#record(service, heartbeat);
+      },
     };
+  }
+
+  #record(service: string, heartbeat: Heartbeat): void {
+    this.#last.delete(service);
+    this.#last.set(service, heartbeat);
+    const [oldest] = this.#last.keys();
+    if (this.#last.size > HEARTBEATS_MAX) this.#last.delete(oldest!);
   }
 
   #listen(service: string, listener: () => void): () => void {

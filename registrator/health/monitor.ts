@@ -2,16 +2,29 @@
  * Runs the health checks of all services and derives the state of each service from them. When a source reports again,
  * unchanged checks keep running and keep their results.
  */
+import { createHash } from 'node:crypto';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 import type { Sink } from '../source.ts';
-import type { Check, Health } from './check.ts';
+import type { Check, CheckState, Health } from './check.ts';
 import { RunningCheck } from './running-check.ts';
+
+/** Keeps the state of checks across agent restarts, by an ID that the monitor chooses. */
+export interface CheckMemory {
+  /** Adds a function that returns states to save. */
+  track(states: () => Iterable<readonly [string, CheckState]>): void;
+  /** Returns the state that the previous agent process saved, only once. */
+  take(id: string): CheckState | undefined;
+  noteChange(): void;
+  noteHeartbeat(): void;
+}
 
 interface Group {
   services: readonly Service[];
   complete: boolean;
   readonly checks: Map<string, RunningCheck>;
+  /** The same checks, by the ID under which they are saved. */
+  saved: Map<string, RunningCheck>;
   /** The checks of each service, in the order of `services`. */
   running: readonly (readonly RunningCheck[])[];
   /** The services with their health, as they were last reported. */
@@ -22,22 +35,28 @@ interface Group {
 export class HealthMonitor {
   readonly #log: Logger;
   readonly #set: Sink['set'];
+  readonly #memory: CheckMemory | undefined;
   readonly #groups = new Map<string, Group>();
 
   /** `set` is called with the services of a group whenever they or their health have changed. */
-  constructor(set: Sink['set'], log: Logger) {
+  constructor(set: Sink['set'], log: Logger, memory?: CheckMemory) {
     this.#set = set;
     this.#log = log;
+    this.#memory = memory;
+    memory?.track(() => this.#states());
   }
 
   set(name: string, services: readonly Service[], complete = true): void {
     const group = this.#groups.get(name) ?? newGroup();
     const wanted = new Set<string>();
+    group.saved = new Map();
     group.running = services.map((service) =>
       (service.checks ?? []).map((check) => {
         const key = checkKey(service, check);
         wanted.add(key);
-        const running = group.checks.get(key) ?? this.#start(name, service, check);
+        const id = this.#memory && savedId(name, service, key);
+        const running = group.checks.get(key) ?? this.#start(name, service, check, id);
+        if (id !== undefined) group.saved.set(id, running);
         group.checks.set(key, running);
         return running;
       }),
@@ -52,6 +71,7 @@ export class HealthMonitor {
     group.complete = complete;
     if (services.length === 0 && complete) this.#groups.delete(name);
     else this.#groups.set(name, group);
+    this.#memory?.noteChange();
     this.#set(name, group.reported, complete);
   }
 
@@ -65,14 +85,22 @@ export class HealthMonitor {
     for (const group of this.#groups.values()) for (const check of group.checks.values()) check.close();
   }
 
-  #start(name: string, service: Service, check: Check): RunningCheck {
+  *#states(): Iterable<readonly [string, CheckState]> {
+    for (const group of this.#groups.values()) for (const [id, check] of group.saved) yield [id, check.save()];
+  }
+
+  #start(name: string, service: Service, check: Check, id: string | undefined): RunningCheck {
     const fields = { name: service.name, id: service.id, check: check.probe.text };
-    const running = new RunningCheck(check, () => {
+    const saved = id === undefined ? undefined : this.#memory?.take(id);
+    const onChange = (): void => {
       if (running.health === 'up') this.#log.info(fields, 'health check passed');
       else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
       this.#changed(name, running);
-    });
+    };
+    const running = new RunningCheck(check, onChange, { saved, onNews: () => this.#memory?.noteHeartbeat() });
     void running.decided.then(() => {
+      // The first result confirms a restored state.
+      if (saved !== undefined) this.#memory?.noteChange();
       const { health, reason } = running;
       if (health === 'starting' && reason !== '')
         this.#log.warn({ ...fields, reason }, 'health check has not passed yet');
@@ -86,22 +114,32 @@ export class HealthMonitor {
     group.reported = group.reported.map((service, at) =>
       group.running[at]!.includes(check) ? withHealth(group.services[at]!, group.running[at]!) : service,
     );
+    this.#memory?.noteChange();
     this.#set(name, group.reported, group.complete);
   }
 }
 
 function withHealth(service: Service, checks: readonly RunningCheck[]): Service {
   if (checks.length === 0 || service.state !== 'up') return service;
-  const healths = checks.map(({ health }) => health);
+  // While a service is `starting`, the reconciler leaves the keys of the previous process alone.
+  const healths = checks.map(({ health, isUnconfirmed }) => (isUnconfirmed ? 'starting' : health));
   const state: Health = (['failing', 'starting'] as const).find((bad) => healths.includes(bad)) ?? 'up';
   const failures = checks.flatMap(({ failure }) => failure ?? []);
   return failures.length === 0 ? { ...service, state } : { ...service, state, failures };
 }
 
 function newGroup(): Group {
-  return { services: [], complete: true, checks: new Map(), running: [], reported: [] };
+  return { services: [], complete: true, checks: new Map(), saved: new Map(), running: [], reported: [] };
 }
 
 function checkKey({ name, id }: Service, check: Check): string {
   return JSON.stringify([name, id, check]);
+}
+
+/** The group identifies the container or file. The ID is a hash because a check can contain secrets. */
+function savedId(group: string, { ip, port, protocol }: Service, key: string): string {
+  return createHash('sha256')
+    .update(JSON.stringify([group, ip, port, protocol, key]))
+    .digest('hex')
+    .slice(0, 32);
 }

@@ -217,7 +217,7 @@ export function commandProbe(command: readonly [string, ...string[]], warns = fa
     text: `command ${JSON.stringify(command)}`,
     title: `command ${file}`,
     ...(warns && { details: 'status 1 warns' }),
-    run: (timeoutMs) =>
+    run: (timeoutMs, unneeded) =>
       new Promise<void>((done, fail) => {
         const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'], detached: true });
         let output = '';
@@ -226,18 +226,24 @@ export function commandProbe(command: readonly [string, ...string[]], warns = fa
             output = (output + text).slice(0, OUTPUT_CHARS_MAX);
           });
         }
+        // Kill the whole group, so that no child process is left behind.
+        const kill = (): void => void signalGroup(child.pid, 'SIGKILL');
         const timer = setTimeout(() => {
           fail(new Error(`the command timed out after ${timeoutMs} ms`));
-          // Kill the whole group, so that no child process is left behind.
-          signalGroup(child.pid, 'SIGKILL');
+          kill();
         }, timeoutMs);
-        child.once('error', (error) => {
+        unneeded?.addEventListener('abort', kill);
+        const cleanUp = (): void => {
           clearTimeout(timer);
+          unneeded?.removeEventListener('abort', kill);
+        };
+        child.once('error', (error) => {
+          cleanUp();
           fail(error);
         });
         // Wait for `close` instead of `exit`, because output may still arrive after `exit`.
         child.once('close', (code, signal) => {
-          clearTimeout(timer);
+          cleanUp();
           const reason = [`status ${code ?? signal}`, output.trim()].filter(Boolean).join(': ');
           if (code === 0) done();
           else fail(warns && code === 1 ? new CheckWarning(reason) : new Error(reason));

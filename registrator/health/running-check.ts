@@ -1,10 +1,17 @@
 /** Runs one check until it is closed: the first probe at once, and never two at the same time. */
-import { type Check, type CheckFailure, CheckWarning, type Health, Verdict } from './check.ts';
+import { type Check, type CheckFailure, type CheckState, CheckWarning, type Health, Verdict } from './check.ts';
 
 /** Random share by which each pause is shortened or extended, so that the checks of a host do not run in step. */
 const JITTER = 0.1;
 /** Limit on the interval until the first success, in milliseconds, so that a new service is registered soon. */
 const START_INTERVAL_MS = 1_000;
+
+export interface Persistence {
+  /** The state of this check in the previous agent process. */
+  readonly saved?: CheckState | undefined;
+  /** Called after every heartbeat, which changes the state even if the health stays the same. */
+  readonly onNews?: (() => void) | undefined;
+}
 
 export class RunningCheck {
   readonly #check: Check;
@@ -20,7 +27,9 @@ export class RunningCheck {
   #running = false;
   /** There was news since the current probe began, so its result may be outdated. */
   #again = false;
-  #closed = false;
+  readonly #closing = new AbortController();
+  /** The probes after which {@link decided} resolves. */
+  #probesNeeded: number;
   readonly #forget: (() => void) | undefined;
   /** Resolves after as many probes as a healthy service needs to be `up`, or when the check is closed. */
   readonly decided = new Promise<void>((resolve) => {
@@ -28,12 +37,15 @@ export class RunningCheck {
   });
 
   /** `onChange` is called after every change of `health`. */
-  constructor(check: Check, onChange: () => void) {
+  constructor(check: Check, onChange: () => void, { saved, onNews }: Persistence = {}) {
     this.#check = check;
     this.#onChange = onChange;
     this.#verdict = new Verdict(check);
+    this.#probesNeeded = check.rise;
+    if (saved !== undefined) this.#restore(saved);
     void this.#probe();
     this.#forget = check.probe.onNews?.(() => {
+      onNews?.();
       clearTimeout(this.#timer);
       if (this.#running) this.#again = true;
       else void this.#probe();
@@ -42,6 +54,11 @@ export class RunningCheck {
 
   get health(): Health {
     return this.#verdict.health;
+  }
+
+  /** Whether the check is only presumed to be `up`, until its first result. */
+  get isUnconfirmed(): boolean {
+    return this.#verdict.isUnconfirmed;
   }
 
   /** Why the last probe failed; empty if it passed. */
@@ -54,28 +71,42 @@ export class RunningCheck {
     return this.#failure;
   }
 
+  save(): CheckState {
+    // Otherwise an agent in a crash loop would renew a restored `up` forever.
+    const isPresumed = this.health === 'up' && this.#hasPassed && this.#probes === 0;
+    return { ...this.#check.probe.save?.(), health: isPresumed ? 'unconfirmed' : this.health, failure: this.#failure };
+  }
+
   close(): void {
-    this.#closed = true;
+    this.#closing.abort();
     this.#forget?.();
     clearTimeout(this.#timer);
     this.#decide();
   }
 
+  #restore(saved: CheckState): void {
+    this.#check.probe.restore?.(saved);
+    this.#verdict.restore(saved.health);
+    this.#failure = saved.failure;
+    this.#hasPassed = this.health === 'up';
+    if (this.health !== 'starting') this.#probesNeeded = 1;
+  }
+
   async #probe(): Promise<void> {
-    const { probe, timeoutMs, intervalMs, graceMs, rise } = this.#check;
+    const { probe, timeoutMs, intervalMs, graceMs } = this.#check;
     const startedMs = performance.now();
     this.#running = true;
     this.#again = false;
     let reason = '';
     try {
-      await probe.run(timeoutMs);
+      await probe.run(timeoutMs, this.#closing.signal);
     } catch (error) {
       if (!(error instanceof CheckWarning))
         reason = error instanceof Error ? error.message || error.name : String(error);
     }
     if (reason === '') this.#hasPassed = true;
     this.#running = false;
-    if (this.#closed) return;
+    if (this.#closing.signal.aborted) return;
     this.#reason = reason;
     const counts = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
     if (counts && this.#verdict.count(reason === '')) {
@@ -83,7 +114,7 @@ export class RunningCheck {
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
       this.#onChange();
     }
-    if (++this.#probes >= rise) this.#decide();
+    if (++this.#probes >= this.#probesNeeded) this.#decide();
     if (this.#again) {
       void this.#probe();
       return;

@@ -6,6 +6,9 @@
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 
+/** What the guard decided for failing services, by full name. */
+export type GuardState = Readonly<Record<string, 'held' | 'withdrawn'>>;
+
 export class WithdrawalGuard {
   readonly #percentMax: number;
   readonly #log: Logger;
@@ -14,14 +17,35 @@ export class WithdrawalGuard {
   /** Failing services that were withdrawn. They stay withdrawn until they recover. */
   readonly #withdrawn = new Set<string>();
   readonly #held = new Set<string>();
+  /** Decisions of the previous agent process, for services that have not been reported yet. */
+  #restored = new Map<string, GuardState[string]>();
+  #isRestoredValid = (): boolean => false;
+  readonly #onChange: () => void;
 
-  constructor(percentMax: number, log: Logger) {
+  /** `onChange` is called when the guard starts or stops holding a service. */
+  constructor(percentMax: number, log: Logger, onChange = (): void => {}) {
     this.#percentMax = percentMax;
     this.#log = log;
+    this.#onChange = onChange;
+  }
+
+  save(): GuardState {
+    const decisions = [
+      ...[...this.#withdrawn].map((key) => [key, 'withdrawn'] as const),
+      ...[...this.#held].map((key) => [key, 'held'] as const),
+    ];
+    return Object.fromEntries(decisions);
+  }
+
+  /** The decisions apply to services that are first reported while `isValid` returns true. */
+  restore(state: GuardState, isValid: () => boolean): void {
+    this.#isRestoredValid = isValid;
+    this.#restored = new Map(Object.entries(state));
   }
 
   /** Returns the services, with those `up` that may not be withdrawn. Equal input gives an equal result. */
   apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
+    if (!this.#isRestoredValid()) this.#restored.clear();
     const instances = new Map<string, [string, Service][]>();
     for (const entry of services) {
       const group = instances.get(entry[1].name);
@@ -36,6 +60,8 @@ export class WithdrawalGuard {
 
   #applyTo(group: readonly (readonly [string, Service])[], result: Map<string, Service>): void {
     for (const [key, { state }] of group) {
+      if (this.#restored.get(key) === 'withdrawn') this.#withdrawn.add(key);
+      if (this.#restored.delete(key)) this.#proven.add(key);
       if (state === 'up') this.#proven.add(key);
       else if (state !== 'failing') this.#proven.delete(key);
       if (state !== 'failing') this.#withdrawn.delete(key);
@@ -58,6 +84,7 @@ export class WithdrawalGuard {
 
   #tell(key: string, held: boolean, service: Service, failing: number, proven: readonly unknown[]): void {
     if (held === this.#held.has(key)) return;
+    this.#onChange();
     const fields = { name: service.name, id: service.id, failing, instances: proven.length };
     if (held) {
       this.#held.add(key);

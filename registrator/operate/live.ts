@@ -4,7 +4,7 @@ import type { Service } from '../service.ts';
 const TIMEOUT_MS = 2_000;
 
 /** The states by `<name>/<id>`. */
-export type LiveStates = ReadonlyMap<string, Pick<Service, 'state' | 'held'>>;
+export type LiveStates = ReadonlyMap<string, Pick<Service, 'state' | 'held' | 'delayedUntil'>>;
 
 /** Resolves with undefined if no agent answers at the address of `--listen`. */
 export async function liveStates({ host, port }: { host: string; port: number }): Promise<LiveStates | undefined> {
@@ -22,6 +22,9 @@ export async function liveStates({ host, port }: { host: string; port: number })
 export function liveText(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
   const live = states.get(`${service.name}/${service.id}`);
   if (live === undefined) return 'the running agent has no record of this instance';
+  if (!live.held && live.delayedUntil !== undefined) {
+    return `the running agent is delaying the readmission of this flapping instance until ${live.delayedUntil}`;
+  }
   if (!live.held) return `the running agent reports this instance as ${live.state}`;
   return (
     'the running agent is keeping this unhealthy instance registered because too many instances are failing at ' +

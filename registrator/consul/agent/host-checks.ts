@@ -30,7 +30,7 @@ export class HostChecks implements Source {
   }
 
   start(sink: Sink, context: SourceContext): void {
-    const monitor = new HealthMonitor(() => {}, context.log);
+    const monitor = new HealthMonitor(() => {}, context.log, context.memory);
     this.#monitor = monitor;
     this.#sink = sink;
     const own: Sink = {

@@ -55,6 +55,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
       address: [{ kind: 'ip', ip: '10.0.0.7' }],
       coalesceMs: 0,
       ...rest,
+      stateDir,
       sources: Object.values(sources),
     },
     { client, log },

@@ -1,0 +1,145 @@
+/**
+ * Delays the readmission of flapping instances, because every change can reload the proxies of a whole fleet. Removals
+ * are never delayed, and neither is the last instance of a service.
+ */
+import type { Logger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import type { Service } from '../service.ts';
+
+/** Time for which an instance must stay healthy after its first, second, third... recent failure, in milliseconds. */
+export const FLAP_DELAYS_MS: readonly number[] = [0, 2_000, 4_000, 8_000, 16_000, 30_000];
+/** Each healthy period of this length cancels one recent failure. */
+export const FLAP_DECAY_MS = 60_000;
+/** Interval at which a delay is checked against the store. */
+export const PEER_POLL_MS = 1_000;
+
+/** Resolves with the IDs of the usable instances of a service on all nodes; with none if they are unknown. Never rejects. */
+export type FindUsable = (name: string, signal: AbortSignal) => Promise<ReadonlySet<string>>;
+
+interface Delay {
+  readonly sinceMs: number;
+  readonly ms: number;
+  readonly timer: NodeJS.Timeout;
+}
+
+interface History {
+  /** As last reported, without damping. */
+  service: Service;
+  /** When the state of `service` last changed. */
+  changedAtMs: number;
+  failures: number;
+  delay: Delay | undefined;
+}
+
+export class FlapDamper {
+  readonly #findUsable: FindUsable;
+  readonly #onChange: () => void;
+  readonly #log: Logger;
+  /** By full name. */
+  readonly #histories = new Map<string, History>();
+  /** The names of the services that are being polled. */
+  readonly #polled = new Set<string>();
+  readonly #closing = new AbortController();
+
+  /** `onChange` is called when a delay ends. */
+  constructor(findUsable: FindUsable, onChange: () => void, log: Logger) {
+    this.#findUsable = findUsable;
+    this.#onChange = onChange;
+    this.#log = log;
+  }
+
+  /** Returns the services, with those `failing` whose readmission is delayed. */
+  apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
+    for (const [key, history] of this.#histories) {
+      if (services.has(key)) continue;
+      cancelDelay(history);
+      this.#histories.delete(key);
+    }
+    const result = new Map(services);
+    for (const [key, service] of services) {
+      const { delay } = this.#observe(key, service);
+      if (delay !== undefined) result.set(key, withDelay(service, delay));
+    }
+    return result;
+  }
+
+  close(): void {
+    this.#closing.abort();
+    for (const history of this.#histories.values()) clearTimeout(history.delay?.timer);
+  }
+
+  #observe(key: string, service: Service): History {
+    const history = this.#histories.get(key);
+    if (history === undefined || history.service.ip !== service.ip || history.service.port !== service.port) {
+      if (history !== undefined) cancelDelay(history);
+      const fresh = { service, changedAtMs: performance.now(), failures: 0, delay: undefined };
+      this.#histories.set(key, fresh);
+      return fresh;
+    }
+    const before = history.service.state;
+    history.service = service;
+    if (before === service.state) return history;
+    cancelDelay(history);
+    const nowMs = performance.now();
+    if (before === 'up') {
+      const left = Math.max(0, history.failures - Math.floor((nowMs - history.changedAtMs) / FLAP_DECAY_MS));
+      history.failures = Math.min(left + (service.state === 'failing' ? 1 : 0), FLAP_DELAYS_MS.length);
+    } else if (before === 'failing' && service.state === 'up') this.#startDelay(history);
+    history.changedAtMs = nowMs;
+    return history;
+  }
+
+  #startDelay(history: History): void {
+    const ms = FLAP_DELAYS_MS[history.failures - 1] ?? 0;
+    if (ms === 0 || this.#closing.signal.aborted) return;
+    const { name, id } = history.service;
+    const timer = setTimeout(() => this.#readmit(history, 'it stayed healthy'), ms);
+    history.delay = { sinceMs: Date.now(), ms, timer };
+    this.#log.warn({ name, id, delayMs: ms }, 'instance is flapping; delaying its readmission');
+    if (!this.#polled.has(name)) void this.#poll(name);
+  }
+
+  #readmit(history: History, reason: string): void {
+    const { name, id } = history.service;
+    cancelDelay(history);
+    this.#log.info({ name, id, reason }, 'flapping instance readmitted');
+    this.#onChange();
+  }
+
+  /** Ends the delays of a service as soon as it has no other usable instance. */
+  async #poll(name: string): Promise<void> {
+    const { signal } = this.#closing;
+    const findDelayed = (): History[] =>
+      [...this.#histories.values()].filter(({ service, delay }) => delay !== undefined && service.name === name);
+    this.#polled.add(name);
+    do {
+      const usable = await this.#findUsable(name, signal);
+      if (signal.aborted) return;
+      const delayed = findDelayed();
+      // The store may still list an instance whose removal is in flight.
+      const ids = new Set(delayed.map(({ service }) => service.id));
+      if ([...usable].every((id) => ids.has(id))) {
+        for (const history of delayed) this.#readmit(history, 'no other healthy instance of the service is known');
+      }
+      if (findDelayed().length > 0) await sleep(PEER_POLL_MS, signal);
+    } while (!signal.aborted && findDelayed().length > 0);
+    this.#polled.delete(name);
+  }
+}
+
+function cancelDelay(history: History): void {
+  clearTimeout(history.delay?.timer);
+  history.delay = undefined;
+}
+
+function withDelay(service: Service, { sinceMs, ms }: Delay): Service {
+  const output = `the instance is flapping; it is readmitted once its checks have passed for ${ms / 1_000} s`;
+  return {
+    ...service,
+    state: 'failing',
+    failures: [{ check: 'flap damping', sinceMs, output }],
+    delayedUntil: new Date(sinceMs + ms).toISOString(),
+    // The Consul API derives the instance's own check from this state.
+    ...(service.host === undefined ? {} : { host: { ...service.host, state: 'failing' } }),
+  };
+}
