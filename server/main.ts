@@ -16,6 +16,8 @@ import { ServiceManager } from './programs/service-manager/service-manager.ts';
 
 const EXIT_FAILURE = 1;
 const EXIT_USAGE = 2;
+/** Limit on the exit of a restarting agent. A hanging health check must not use up the TTL of its registrations. */
+const HANDOVER_EXIT_MS = 500;
 
 const help = `usage: roster COMMAND [flags]
 
@@ -65,7 +67,8 @@ const commands: Readonly<Record<string, Command>> = {
       manager.stopping();
     };
     for (const name of STOP_SIGNALS) process.on(name, stopping);
-    return runRegistrator(args, { onReady: () => manager.ready(), openLog: createLogger });
+    const onHandedOver = (): void => void setTimeout(() => process.exit(0), HANDOVER_EXIT_MS).unref();
+    return runRegistrator(args, { onReady: () => manager.ready(), onHandedOver, openLog: createLogger });
   },
   async confd(args) {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);

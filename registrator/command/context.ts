@@ -22,6 +22,8 @@ export interface CliContext {
   onChange?: (change: ServiceChange) => void;
   /** Called when the services found at the start are registered. */
   onReady?: () => void;
+  /** Called when the agent has stopped for a restart, and the next process is waiting for this one to exit. */
+  onHandedOver?: () => void;
 }
 
 export interface LogFlags {

@@ -26,7 +26,7 @@ import { CountingLog, folderFault, withheld } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './open-registry.ts';
 import { openServers } from './open-servers.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
-import { StopSignals, untilSignal } from './stop-signals.ts';
+import { RESTART_SIGNAL, StopSignals, untilSignal } from './stop-signals.ts';
 import { type StoreFlags, storeSettings } from './store-flags.ts';
 import { each, hostOrDomain, listenAddress, percentage, stopPolicy, wholeNumber } from './values.ts';
 
@@ -226,6 +226,12 @@ function failed(reason: string, context: CliContext): number {
   return 1;
 }
 
+/** `signal` is undefined if `--once` has finished. */
+function chooseStopPolicy(signal: NodeJS.Signals | undefined, { onStop }: AgentFlags): StopPolicy {
+  if (signal === undefined) return { kind: 'keep' };
+  return signal === RESTART_SIGNAL ? { kind: 'restart' } : onStop;
+}
+
 async function follow(
   flags: AgentFlags,
   options: AgentOptions,
@@ -234,7 +240,7 @@ async function follow(
   context: CliContext,
 ): Promise<number> {
   const signals = context.signals ?? process;
-  const stop = new StopSignals(signals);
+  const stop = new StopSignals(signals, [RESTART_SIGNAL]);
   const api = sourcesOfApi(flags);
   const sources = api === undefined ? [] : Object.values(api);
   const client = flags.overrides ? store.client : undefined;
@@ -243,7 +249,9 @@ async function follow(
   const records = store.client !== undefined;
   // Services registered with --once are meant to expire.
   const markers = flags.once ? undefined : store.client;
-  const agent = await startAgent({ ...options, sources, overridden }, { registry, records, markers, log });
+  // The state file belongs to the long-running agent, which may share the directory.
+  const stateDir = flags.once ? undefined : flags.stateDir;
+  const agent = await startAgent({ ...options, sources, overridden, stateDir }, { registry, records, markers, log });
   const overrides = client && watchOverrides(client, agent, log);
   const parts = { agent, api, store: store.client, connect: store.connect, overrides, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
@@ -257,13 +265,13 @@ async function follow(
   const onHangup = (): void => {
     log.info(
       {},
-      'SIGHUP ignored: service files are reloaded automatically; to change other settings, restart with --on-stop keep',
+      'SIGHUP ignored: service files are reloaded automatically; to change other settings, stop the agent with SIGUSR2 and start it again',
     );
   };
   // Service managers send SIGHUP to reload the settings. In a terminal it means that the terminal is gone.
   if (!process.stderr.isTTY) signals.on('SIGHUP', onHangup);
-  const ended = flags.once ? await Promise.race([stop.first, agent.ready]) : await stop.first;
-  const policy: StopPolicy = flags.once && ended === undefined ? { kind: 'keep' } : flags.onStop;
+  const ended = flags.once ? await Promise.race([stop.first, agent.ready.then(() => undefined)]) : await stop.first;
+  const policy = chooseStopPolicy(ended, flags);
   const found = [...agent.services().values()];
   const left = withheld(found, options.layouts ?? []);
   // Address rules that apply to no container at all are probably misspelled.
@@ -274,6 +282,7 @@ async function follow(
   await closeServers();
   signals.off('SIGHUP', onHangup);
   stop.forget();
+  if (policy.kind === 'restart') context.onHandedOver?.();
   if (!flags.once || ended !== undefined || (log.errors === 0 && left.length === 0 && !misplaced)) return 0;
   log.error(
     { errors: log.errors, ...(left.length === 0 ? {} : { services: left }) },

@@ -1,8 +1,11 @@
-/** Handles SIGTERM and SIGINT, for the agent and for commands that end by themselves. */
+/** Handles the signals that stop a process, for the agent and for commands that end by themselves. */
 
-import { exitCodeOf, onStopRequest, SAME_REQUEST_MS, type Signals } from '../../lib/host/stop-requests.ts';
+import { exitCodeOf, onStopRequest, SAME_REQUEST_MS, type Signals, stopSignals } from '../../lib/host/stop-requests.ts';
 
 export type { Signals };
+
+/** Stops the agent and leaves its registrations to the next agent process. */
+export const RESTART_SIGNAL: NodeJS.Signals = 'SIGUSR2';
 
 /**
  * The first request stops the agent, the second ends a drain early. Then the handlers are removed, so that a third one
@@ -13,7 +16,8 @@ export class StopSignals {
   readonly #second = new AbortController();
   readonly first: Promise<NodeJS.Signals>;
 
-  constructor(signals: Signals) {
+  /** `more` lists signals that count in addition to the usual ones. */
+  constructor(signals: Signals, more: readonly NodeJS.Signals[] = []) {
     this.first = new Promise((resolve) => {
       const stop = (count: number, name: NodeJS.Signals) => {
         resolve(name);
@@ -22,7 +26,7 @@ export class StopSignals {
         // The signal may be repeated, which is no third request.
         setTimeout(() => this.forget(), SAME_REQUEST_MS).unref();
       };
-      this.#forget = onStopRequest(stop, { signals });
+      this.#forget = onStopRequest(stop, { signals, names: [...stopSignals(), ...more] });
     });
   }
 

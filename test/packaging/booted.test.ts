@@ -110,6 +110,23 @@ describe.skipIf(!isPossible)('the units under systemd', () => {
     expect(await systemd.run('systemctl list-units --failed --plain --no-legend "roster*"')).toBe('');
   });
 
+  it('keep services registered across a restart of the agent, but not after a stop', async () => {
+    const body = JSON.stringify({ key: btoa('/services/'), range_end: btoa('/services0') });
+    const script = `fetch("http://127.0.0.1:2379/v3/kv/range", { method: "POST", body: process.argv[1] })
+      .then((response) => response.text()).then(console.log)`;
+    const read = () => systemd.run(`${process.execPath} -e '${script}' '${body}'`);
+    const created = async () => /"create_revision":\s*"?(\d+)/.exec(await read())?.[1];
+    await systemd.run('systemctl start roster roster-registrator');
+    const before = await created();
+    expect(before).toBeDefined();
+    // Package upgrades use try-restart.
+    await systemd.run('systemctl restart roster-registrator && systemctl try-restart roster-registrator');
+    expect(await created()).toBe(before);
+    await systemd.run('systemctl stop roster-registrator');
+    expect(await created()).toBeUndefined();
+    await systemd.run('systemctl stop roster');
+  });
+
   it('become ready without koffi, too', async () => {
     rmSync(join(folder, 'project/node_modules/koffi'), { recursive: true });
     await systemd.run(`systemctl start ${UNITS.join(' ')}`);
