@@ -3,9 +3,9 @@ import type { Catalog, CatalogListener, Listed } from '../../../registrator/cata
 import { Indexes } from '../../../registrator/consul/indexes.ts';
 
 it('wakes readers after the store was restored from a backup with lower revisions', async () => {
-  let change: CatalogListener = () => {};
+  let change = (_before: Listed | undefined, _after: Listed | undefined, _revision: number) => {};
   const onChange = (listener: CatalogListener): void => {
-    change = listener;
+    change = (before, after, revision) => listener({ lists: [], changes: [[before, after]] }, revision);
   };
   const indexes = new Indexes({ onChange, firstRevision: 5, named: () => [] } as Partial<Catalog> as Catalog);
   const [old, restored] = [{ name: 'web', port: 80 } as Listed, { name: 'web', port: 81 } as Listed];
