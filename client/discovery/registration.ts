@@ -18,6 +18,7 @@ import {
   normalizePrefix,
   writeInstance,
 } from '../../model/services/layout.ts';
+import type { CallOptions } from '../api.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
 import { valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
@@ -26,6 +27,7 @@ import type { KeptKey } from '../presence/kept-key.ts';
 import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys } from '../presence/kept-keys.ts';
 import type { WantedPairs } from '../presence/lease-writer.ts';
 import { hostAddresses } from './host-address.ts';
+import { OwnMarker } from './own-marker.ts';
 import { checkReads, keepReads } from './reads.ts';
 
 /** What can be changed while the instance is registered. */
@@ -50,6 +52,8 @@ export interface RegisterOptions extends InstanceDetails, KeepOptions {
   reads?: readonly string[];
   /** The layouts of `roster registrator` to write: `address`, `json`, or with a prefix, as in `json:/catalog`. Default: both. */
   layouts?: readonly string[];
+  /** Lets readers hold the instance if most of the service expires. Off by default, because a hung process still accepts connections. */
+  hold?: boolean;
 }
 
 /** What others see of the instance is data. */
@@ -65,6 +69,7 @@ const checkRegister = namesCheck<RegisterOptions>(
     protocol: 'data',
     layouts: 'data',
     reads: 'data',
+    hold: 'data',
   },
   { attrs: ['attributes', 'meta', 'metadata'], address: ['ip', 'host'], layouts: ['prefix'] },
 );
@@ -80,6 +85,7 @@ export class Registration extends KeptKeys {
   #details: Pick<InstanceDefinition, 'tags' | 'attrs'>;
   #state: ServiceState = 'up';
   readonly #client: KeyCalls;
+  readonly #marker: OwnMarker | undefined;
   #reads: KeptKey | undefined;
 
   constructor(client: KeyCalls, name: string, options: RegisterOptions) {
@@ -101,6 +107,7 @@ export class Registration extends KeptKeys {
     this.#options = options;
     this.#layouts = layouts.map(layoutOf);
     this.#details = detailsOf(options);
+    this.#marker = options.hold === true ? new OwnMarker(client, `${name}/${this.id}`) : undefined;
   }
 
   override async start(): Promise<this> {
@@ -145,6 +152,20 @@ export class Registration extends KeptKeys {
         return [formatInstanceKey(prefix, service), value === undefined ? undefined : valueBytes(value)];
       }),
     );
+  }
+
+  protected override async beforeWrite(options: CallOptions): Promise<void> {
+    if (this.#state !== 'up') await this.#marker?.retract(options);
+  }
+
+  protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
+    if (lease === undefined || this.#state !== 'up') return this.#marker?.publish(undefined, options);
+    const leases = new Map(this.#layouts.map(([, prefix]) => [`${prefix}/`, lease]));
+    await this.#marker?.publish({ ...this.#service(), leases }, options);
+  }
+
+  protected override async beforeRemoval(options: CallOptions): Promise<void> {
+    await this.#marker?.release(options);
   }
 
   /** Otherwise clients would keep the last instance for a while, because it could have lost its lease. */

@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
-import type { EtcdClient, WatchOptions } from '../api.ts';
+import type { CallOptions, EtcdClient, WatchOptions } from '../api.ts';
 import { keyBytes } from '../key.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import { hasCode, LeaseWriter, type WantedPairs } from './lease-writer.ts';
@@ -76,6 +76,13 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
   protected prepareEnd(): boolean {
     return false;
   }
+
+  /** Runs before each comparison with the store. */
+  protected async beforeWrite(_options: CallOptions): Promise<void> {}
+  /** Runs after each comparison. `lease` is undefined if another writer has taken over a key. */
+  protected async afterWrite(_lease: bigint | undefined, _options: CallOptions): Promise<void> {}
+  /** Runs on close, before the keys are removed. Must not reject. */
+  protected async beforeRemoval(_options: CallOptions): Promise<void> {}
 
   /** Why the store does not have the keys as they should be; `undefined` if it has them. */
   get problem(): Error | undefined {
@@ -152,6 +159,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
       );
     }
     await this.#stopLoop();
+    await this.beforeRemoval({ timeoutMs: CLOSE_TIMEOUT_MS });
     await this.#writer.lease?.revoke({ timeoutMs: CLOSE_TIMEOUT_MS }).catch(() => {
       // The keys expire with the lease.
     });
@@ -171,7 +179,9 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
       this.#wake = wake;
       const waiting = this.#waiting.splice(0);
       try {
+        await this.beforeWrite({ signal });
         const { revision, hasWritten, conflict } = await this.#writer.reconcile(() => this.wanted(), signal);
+        await this.afterWrite(conflict === undefined ? this.#writer.lease?.id : undefined, { signal });
         if (conflict === undefined) this.#succeed(hasWritten);
         else this.#fail(conflictError(conflict));
         backoff.reset();

@@ -1,0 +1,49 @@
+/** The hold marker of a program that registers itself. A store that rejects the marker does not affect the registration. */
+import { RosterError } from '../../core/errors.ts';
+import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
+import type { CallOptions } from '../api.ts';
+import { type MarkedInstance, type MarkerClient, MarkerWriter } from '../holds/marker-writer.ts';
+
+export class OwnMarker {
+  readonly #writer: MarkerWriter;
+  readonly #fullName: string;
+  #hasWarned = false;
+
+  constructor(client: MarkerClient, fullName: string) {
+    this.#writer = new MarkerWriter(client, `program/${fullName}`);
+    this.#fullName = fullName;
+  }
+
+  /** Must precede the write that takes the instance out of service. */
+  retract(options: CallOptions): Promise<void> {
+    return this.#tolerate(() => this.#writer.retract(new Set(), options));
+  }
+
+  /** `instance` is undefined if it is not usable. */
+  publish(instance: MarkedInstance | undefined, options: CallOptions): Promise<void> {
+    return this.#tolerate(async () => {
+      await this.#writer.verify(options);
+      if (instance === undefined) await this.#writer.retract(new Set(), options);
+      await this.#writer.publish(new Map(instance && [[this.#fullName, instance]]), options);
+      await this.#writer.sweep(options);
+    });
+  }
+
+  /** Never rejects. */
+  async release(options: CallOptions): Promise<void> {
+    await this.#writer.release(options).catch(() => {
+      // Readers release the instance when its port closes.
+    });
+  }
+
+  async #tolerate(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+      const text = `${this.#fullName} has no outage protection: cannot write to ${HOLDS_PREFIX}: ${error.message}`;
+      if (!this.#hasWarned) process.emitWarning(text, 'RosterWarning');
+      this.#hasWarned = true;
+    }
+  }
+}

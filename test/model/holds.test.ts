@@ -1,0 +1,298 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { CatalogState, readRegistration } from '../../model/holds/catalog-state.ts';
+import { ALL_SERVICES, RECORD_PREFIXES } from '../../model/holds/hold-records.ts';
+import { readSavedCatalog, restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
+import type { CatalogInstance, Registration } from '../../model/holds/tracked-instance.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { HOLD_MS_MAX, MARKERS_PREFIX, readHoldAttribute, writeMarker } from '../../model/services/hold-marker.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { runs } from '../support/tier.ts';
+
+const LAYOUTS = ['/services/', '/catalog/'];
+const portOf = (id: string) => 1_000 + id.charCodeAt(0);
+const names = (list: CatalogInstance[]) =>
+  list
+    .map(({ id, held }) => (held ? `${id}*` : id))
+    .sort()
+    .join(' ');
+
+interface Details {
+  name?: string;
+  tags?: string[];
+  port?: number;
+  lease?: string;
+  state?: string;
+  fixedMs?: number;
+  isReset?: boolean;
+}
+
+/** A reader, and the writes of agents as it receives them. Held instances are shown with a star. */
+class Reader {
+  readonly state = new CatalogState({ maxMs: HOLD_MS_MAX, isProbing: true, guardMs: 60_000 }, true);
+  now = 1_000_000;
+  revision = 1;
+
+  constructor(ids = '') {
+    for (const prefix of RECORD_PREFIXES) this.state.replaceRecords({ prefix, name: ALL_SERVICES }, [], false);
+    for (const id of ids) this.register(id);
+  }
+
+  put(
+    prefix: string,
+    id: string,
+    { name = 'web', tags = [], port = portOf(id), lease = id, state, isReset }: Details = {},
+  ) {
+    const value = prefix === '/catalog/' ? JSON.stringify({ ip: '10.0.0.1', port, tags, state }) : `10.0.0.1:${port}`;
+    const revision = ++this.revision;
+    const record = readRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
+    this.state.put(record as Registration, this.now, isReset);
+    return this.wait(0);
+  }
+
+  delete(prefix: string, id: string) {
+    this.state.delete({ prefix, name: 'web', id });
+    return this.wait(0);
+  }
+
+  mark(id: string, { lease = id, fixedMs }: Details = {}) {
+    const leases = Object.fromEntries(LAYOUTS.map((prefix) => [prefix, lease]));
+    return this.record(id, writeMarker({ leases, fixedMs }));
+  }
+
+  record(id: string, value: string | undefined) {
+    this.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, value);
+    return this.wait(0);
+  }
+
+  registerUnmarked(id: string, details?: Details) {
+    for (const prefix of LAYOUTS) this.put(prefix, id, details);
+    return this;
+  }
+
+  register(id: string, details?: Details) {
+    return this.registerUnmarked(id, details).mark(id, details);
+  }
+
+  expire(ids: string) {
+    for (const id of ids) for (const prefix of LAYOUTS) this.state.delete({ prefix, name: 'web', id });
+    return this.wait(0);
+  }
+
+  remove(ids: string) {
+    for (const id of ids) this.record(id, undefined).expire(id);
+    return this;
+  }
+
+  rebuild(ids: string) {
+    this.state.replaceRecords({ prefix: MARKERS_PREFIX, name: ALL_SERVICES }, [], true);
+    return this.wait(0).expire(ids);
+  }
+
+  probe(ids: string, result: 'open' | 'refused' | 'timeout') {
+    for (const list of this.state.holding) {
+      for (const held of list.held) if (ids.includes(held.instance.id)) this.state.noteProbe(list, held, result);
+    }
+    return this.wait(0);
+  }
+
+  wait(ms: number) {
+    this.now += ms;
+    this.state.settle(this.now);
+    return this;
+  }
+
+  list(tag?: string) {
+    return names(this.state.lists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))));
+  }
+
+  guarded() {
+    return names(this.state.lists('web').flatMap((list) => list.guarded()));
+  }
+}
+
+describe('expired instances', () => {
+  it('are removed if they are half or fewer', () => {
+    expect(new Reader('abcd').expire('a').wait(1_000).expire('b').list()).toBe('c d');
+  });
+
+  it('are held if they are more than half within a minute, and those already removed must answer a probe first', () => {
+    const reader = new Reader('abcd').expire('ab').wait(59_000).expire('c');
+    expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['c* d', 'a* b* c* d']);
+    expect(new Reader('abcd').expire('ab').wait(60_000).expire('c').list()).toBe('d');
+  });
+
+  it('are held if the last one expires, for a day', () => {
+    const reader = new Reader('a').expire('a');
+    expect([reader.wait(HOLD_MS_MAX - 1).list(), reader.wait(1).list()]).toEqual(['a*', '']);
+    expect(reader.state.lists()).toEqual([]);
+  });
+
+  it('stay held while the others return one by one', () => {
+    const reader = new Reader('abc').expire('abc').wait(3_600_000);
+    expect(reader.register('a', { lease: 'x' }).register('b', { lease: 'y' }).list()).toBe('a b c*');
+  });
+
+  it('are hidden by a timeout, and released by a refusal', () => {
+    const reader = new Reader('ab').expire('ab').probe('a', 'timeout').probe('b', 'refused');
+    expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['', 'a*']);
+  });
+
+  it('fill a list only up to its earlier size, and do not return once they have been replaced', () => {
+    const reader = new Reader('ab').expire('ab');
+    expect([reader.register('x').list(), reader.register('y').list(), reader.remove('xy').list()]).toEqual([
+      'a* x',
+      'x y',
+      '',
+    ]);
+  });
+
+  it('are counted separately for each tag', () => {
+    const reader = new Reader()
+      .register('a', { tags: ['blue', 'prod'] })
+      .expire('a')
+      .register('x', { tags: ['green', 'prod'] });
+    expect([reader.list(), reader.list('blue'), reader.list('prod')]).toEqual(['x', 'a*', 'x']);
+  });
+
+  it('leave every list when another instance takes over their tag', () => {
+    const reader = new Reader()
+      .register('a', { tags: ['primary'] })
+      .register('b', { tags: ['replica'] })
+      .expire('ab');
+    reader.register('b', { tags: ['primary'], lease: 'x' });
+    expect([reader.list(), reader.list('primary')]).toEqual(['b', 'b']);
+  });
+
+  it('are released by a drain, by the deletion of their marker, and by a new user of their address', () => {
+    const reader = new Reader('abcd').expire('abcd').record('a', undefined);
+    reader.state.setRecord(OVERRIDES_PREFIX, `${OVERRIDES_PREFIX}web/b`, '{"state":"draining"}');
+    expect(reader.put('/services/', 'x', { name: 'db', port: portOf('c') }).list()).toBe('d*');
+  });
+
+  it('follow the attribute `hold`', () => {
+    expect(['true', 'false', 'flase', '90s', '5m'].map((hold) => readHoldAttribute({ hold }))).toEqual([
+      undefined,
+      0,
+      0,
+      90_000,
+      300_000,
+    ]);
+    const reader = new Reader().register('a', { fixedMs: 0 }).register('b', { fixedMs: 5_000 }).expire('ab');
+    expect([reader.guarded(), reader.wait(5_000).guarded()]).toEqual(['b*', '']);
+  });
+
+  it('are not held by a reader that cannot read the markers', () => {
+    const reader = new Reader('a');
+    reader.state.records.deny({ prefix: MARKERS_PREFIX, name: ALL_SERVICES });
+    expect(reader.expire('a').list()).toBe('');
+  });
+});
+
+describe('an instance that did not expire under its marker', () => {
+  it('leaves at once if it was removed on purpose, even the last one', () => {
+    expect(new Reader('abc').remove('abc').guarded()).toBe('');
+  });
+
+  it('does not inherit the marker of an earlier registration', () => {
+    expect(new Reader('a').registerUnmarked('a', { lease: 'x' }).expire('a').list()).toBe('');
+  });
+
+  it('is not held if it was unhealthy', () => {
+    expect(new Reader('a').put('/catalog/', 'a', { state: 'failing' }).expire('a').guarded()).toBe('');
+  });
+});
+
+describe('the guard for unmarked instances', () => {
+  const unmarked = (ids: string) => [...ids].reduce((reader, id) => reader.registerUnmarked(id), new Reader());
+
+  it('keeps a majority until its time is over or it is back', () => {
+    const reader = unmarked('abcd');
+    expect(reader.expire('ab').guarded()).toBe('c d');
+    expect([reader.wait(30_000).expire('c').guarded(), reader.list()]).toEqual(['a* b* c* d', 'd']);
+    expect(reader.registerUnmarked('a').guarded()).toBe('a d');
+    expect(reader.wait(1_000).expire('ad').guarded()).toBe('a* b* c* d*');
+    expect([reader.wait(29_000).guarded(), reader.wait(31_000).guarded()]).toEqual(['a* c* d*', '']);
+  });
+
+  it('gives up one or two when another arrives', () => {
+    const reader = unmarked('ab').expire('ab');
+    expect([reader.guarded(), reader.registerUnmarked('x').guarded()]).toEqual(['a* b*', 'x']);
+  });
+});
+
+describe('after a restore or rebuild', () => {
+  it('missing instances are held although their markers are missing too', () => {
+    expect(new Reader('ab').rebuild('ab').list()).toBe('a* b*');
+  });
+
+  it("an agent's tombstone or a later `forget` releases them", () => {
+    const reader = new Reader('ab')
+      .record('', '2026-01-01')
+      .rebuild('ab')
+      .record('a', writeMarker({ leases: {} }));
+    expect([reader.record('', '2026-01-01').list(), reader.record('', '2026-01-02').list()]).toEqual(['b*', '']);
+  });
+
+  it('old instances displace nothing, and are not held when they expire', () => {
+    const reader = new Reader('a').rebuild('a').register('z', { isReset: true });
+    expect([reader.list(), reader.wait(15_000).expire('z').list()]).toEqual(['a* z', 'a*']);
+  });
+});
+
+it('keeps a tagged instance listed through expiry and return, however the three watches interleave', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(2), { minLength: 30, maxLength: 30 }), (order) => {
+      const reader = new Reader().register('a', { tags: ['blue'] });
+      const details = { tags: ['blue'], lease: 'x' };
+      const watches = [
+        ...LAYOUTS.map((prefix) => [() => reader.delete(prefix, 'a'), () => reader.put(prefix, 'a', details)]),
+        [() => reader.mark('a', details)],
+      ];
+      for (const index of [...order, 0, 0, 1, 1, 2]) {
+        watches[index]!.shift()?.();
+        expect(reader.list('blue')).toMatch(/^a\*?$/);
+      }
+      expect([reader.list('blue'), reader.expire('a').list('blue')]).toEqual(['a', 'a*']);
+    }),
+    { numRuns: runs(500) },
+  );
+});
+
+describe('a saved catalog', () => {
+  const restart = (reader: Reader) => {
+    const saved = readSavedCatalog(JSON.parse(JSON.stringify(saveCatalog(reader.state, 9, 1))));
+    const next = Object.assign(new Reader(), { now: reader.now, revision: reader.revision });
+    restoreCatalog(next.state, saved as SavedCatalog, () => true, next.now);
+    return next;
+  };
+
+  it('resumes holds with their age and the size of the list', () => {
+    const next = restart(new Reader('abc').expire('abc').wait(HOLD_MS_MAX - 10));
+    for (const id of 'abc')
+      next.state.setRecord(
+        MARKERS_PREFIX,
+        `${MARKERS_PREFIX}web/${id}`,
+        writeMarker({ leases: { '/services/': id, '/catalog/': id } }),
+      );
+    expect([next.register('x').list(), next.wait(10).list()]).toEqual(['a* b* x', 'x']);
+  });
+
+  it('releases instances that were forgotten in the meantime', () => {
+    expect(restart(new Reader('ab').expire('ab')).mark('b').list()).toBe('b*');
+  });
+
+  it('is rejected or restored without an error, whatever one of its fields is replaced with', () => {
+    const text = JSON.stringify(saveCatalog(new Reader('abc').expire('ab').state, 9, 1));
+    fc.assert(
+      fc.property(fc.nat(150), fc.jsonValue(), (target, replacement) => {
+        let index = 0;
+        const saved = readSavedCatalog(JSON.parse(text, (_key, value) => (index++ === target ? replacement : value)));
+        const next = new Reader();
+        if (!(saved instanceof InvalidRecord)) restoreCatalog(next.state, saved, () => true, next.now);
+        expect(next.wait(0).list().length).toBeLessThan(1_000);
+      }),
+      { numRuns: runs(500) },
+    );
+  });
+});
