@@ -63,7 +63,7 @@ spec:
       containers:
         - name: renderer
           image: roster
-          args: [confd, --watch, --node=roster:2379, --listen=0.0.0.0:8091]
+          args: [confd, --watch, --node=roster:2379, --listen=0.0.0.0:8091, --state-dir=/tmp/confd]
           ports:
             - { name: status, containerPort: 8091 }
           livenessProbe:

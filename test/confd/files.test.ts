@@ -54,6 +54,7 @@ describe('template resources', () => {
           createFolders: true,
           backups: 0,
           minKeys: 0,
+          holds: true,
           maxShrink: 1,
           checkCommand: undefined,
           checkTimeoutMs: 30_000,

@@ -60,7 +60,7 @@ describe('the alert rules and the dashboard', () => {
   it('are valid for Prometheus', (context) => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(execFileSync(promtool, ['check', 'rules', `${FOLDER}roster-rules.yaml`], { encoding: 'utf8' })).toContain(
-      'SUCCESS: 10 rules found',
+      'SUCCESS: 11 rules found',
     );
   });
 });

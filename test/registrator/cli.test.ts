@@ -89,7 +89,10 @@ describe('running', () => {
     await store?.stop();
     if (folder !== undefined) await rm(folder, { recursive: true, force: true });
   });
-  const pairs = async (): Promise<Record<string, string>> => (await contents(client, '/')).pairs;
+  const pairs = async (): Promise<Record<string, string>> =>
+    Object.fromEntries(
+      Object.entries((await contents(client, '/')).pairs).filter(([key]) => !key.startsWith('/_roster/holds/')),
+    );
 
   it('the agent registers the service of a file, and deregisters it on SIGTERM', async () => {
     await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
@@ -148,8 +151,9 @@ describe('running', () => {
     const instances = [1, 2].map(() =>
       runRegistrator([...words, '--port', '0', '--', process.execPath, '-e', script], context),
     );
-    await eventually('both are registered', async () => Object.keys(await pairs()).length === 2);
-    for (const [key, place] of Object.entries(await pairs())) {
+    const addresses = async () => Object.entries((await contents(client, '/services/')).pairs);
+    await eventually('both are registered', async () => (await addresses()).length === 2);
+    for (const [key, place] of await addresses()) {
       expect(place).toBe(`127.0.0.1:${key.replace('/services/app/h1:app:', '')}`);
     }
     signals.emit('SIGTERM');

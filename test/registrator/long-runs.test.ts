@@ -148,12 +148,27 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
     const folder = await mkdtemp(join(tmpdir(), 'roster-idle-'));
     const services = Array.from({ length: 1_000 }, (_, at) => ({ name: `s${at}`, ip: '10.0.0.7', port: at + 1 }));
     await writeFile(join(folder, 'all.json'), JSON.stringify({ services }));
-    const flags = ['--no-docker', '--files', folder, '--endpoints', store.endpoint, '--prefix', prefix];
+    const flags = [
+      '--no-docker',
+      '--files',
+      folder,
+      '--endpoints',
+      store.endpoint,
+      '--prefix',
+      prefix,
+      '--hostname',
+      'idle',
+    ];
     const agent = spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' });
     const gone = new Promise((resolve) => agent.once('exit', resolve));
     try {
       const all = async () => Object.keys((await contents(client, prefix)).pairs).length === 1_000;
       await eventually('all services', all);
+      // The writer record comes after the last hold marker.
+      await eventually(
+        'all markers',
+        async () => (await client.getPrefix('/_roster/holds/writers/idle/')).kvs.length > 0,
+      );
       const { revision } = await contents(client, prefix);
       const beforeMs = await processorMs(agent.pid!);
       await pause(RUN_MS);

@@ -1,6 +1,8 @@
 import { unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { forgetInstances } from '../../../client/holds/forget.ts';
+import { Client } from '../../../client/index.ts';
 import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
@@ -176,7 +178,7 @@ describe.skipIf(missing.length > 0)(
       expect(await wrapped.gone).toBe(137);
     });
 
-    it('drop services within the TTL when their agents are killed', async () => {
+    it('drop a service within the TTL when its agent is killed, but hold the last one', async () => {
       await startWrapped();
       live.delete('wrapped');
       let sinceMs = performance.now();
@@ -185,10 +187,19 @@ describe.skipIf(missing.length > 0)(
       expect(await followed('wrapper killed', sinceMs)).toBeLessThan((TTL_SECONDS + 1) * 1000 + SLOW_MACHINE_MS);
       process.kill(orphan, 'SIGKILL');
 
-      live.delete('box-1');
-      sinceMs = performance.now();
       agent.child.kill('SIGKILL');
-      expect(await followed('agent killed', sinceMs)).toBeLessThan((TTL_SECONDS + 1) * 1000 + SLOW_MACHINE_MS);
+      const client = new Client({ endpoints: [store.endpoint] });
+      try {
+        await expect.poll(async () => (await client.getPrefix('/services/web/')).kvs, { timeout: 30_000 }).toEqual([]);
+        await expect.poll(() => renderer.errors, { timeout: 30_000 }).toContain('holding those that are reachable');
+        await followed('last instance held', performance.now());
+        live.delete('box-1');
+        sinceMs = performance.now();
+        await forgetInstances(client, 'web');
+        await followed('last instance forgotten', sinceMs);
+      } finally {
+        client.close();
+      }
 
       live.add('box-1');
       sinceMs = performance.now();
