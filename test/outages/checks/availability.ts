@@ -11,8 +11,6 @@ import { describeView, type View } from './view.ts';
 interface Protected {
   /** Defined while it is missing from the list. */
   lostMs: number | undefined;
-  /** Its agent was stopped for a restart, and has not caught up since. */
-  isRestarting: boolean;
 }
 
 export class Availability {
@@ -25,8 +23,8 @@ export class Availability {
     this.#protected.clear();
   }
 
-  check(view: View, canUseStore: (ip: string) => boolean): void {
-    for (const truth of view.instances) this.#track(view, truth, canUseStore(truth.host.ip));
+  check(view: View): void {
+    for (const truth of view.instances) this.#track(view, truth);
     const { reader, ports = [] } = view;
     const isStarting = reader.startedMs === undefined || nowMs() - reader.startedMs < START_MS;
     // A renderer without a list leaves its file as it is.
@@ -53,22 +51,18 @@ export class Availability {
     check(this.#mostLost.ms <= MOMENT_MS, 'availability', text);
   }
 
-  #track({ reader, ports, connectedMs }: View, truth: InstanceTruth, hasStore: boolean): void {
-    const { instance, host, usable, connected } = truth;
+  #track({ reader, ports, connectedMs }: View, truth: InstanceTruth): void {
+    const { instance, usable, connected } = truth;
     const listed = this.#listed.get(truth) ?? new Stopwatch();
     this.#listed.set(truth, listed.update(ports?.includes(instance.port) === true));
-    const entry = this.#protected.get(truth);
-    if (entry !== undefined && host.agent === 'restarting') entry.isRestarting = true;
-    // Exception: the instances of an agent that has stopped with `keep` expire unless it returns in time.
-    const isAbandoned = entry?.isRestarting && (!hasStore || host.agent === 'killed');
-    if (usable.ms < 0 || !canReach(reader.ip, instance.ip) || isAbandoned) this.#protected.delete(truth);
+    if (usable.ms < 0 || !canReach(reader.ip, instance.ip)) this.#protected.delete(truth);
     // Exception: a reader holds only what it has seen, and an earlier removal may still be on its way.
     else if (
       Math.min(connected.ms, connectedMs) >= RECONNECT_MS + READER_MS &&
       usable.ms >= AGENT_MS + READER_MS &&
       listed.ms >= READER_MS
     ) {
-      this.#protected.set(truth, { lostMs: undefined, isRestarting: false });
+      this.#protected.set(truth, { lostMs: undefined });
     }
   }
 }

@@ -59,7 +59,7 @@ export class Checker {
       const hasStore = fleet.canUseStore(list.reader.ip);
       list.connected.update(hasStore && list.reader.startedMs !== undefined);
       const view = toView(list);
-      list.availability.check(view, (ip) => fleet.canUseStore(ip));
+      list.availability.check(view);
       checkRemovals(view);
       checkListed(view, this.#calm.ms);
       checkFreshness(view, list.cutOff.update(!hasStore).ms);

@@ -18,7 +18,8 @@ export class LeasedKeys {
   }
 
   check(view: View): void {
-    if (view.connectedMs < RECONNECT_MS) return;
+    // Exception: `resolve` keeps its guard for instances without a marker.
+    if (view.reader.name === 'resolve' || view.connectedMs < RECONNECT_MS) return;
     for (const port of view.ports ?? []) {
       check(
         port < LEADER_PORT_MIN || nowMs() - (this.#storedMs.get(`${view.name}:${port}`) ?? 0) <= READER_MS,

@@ -54,7 +54,7 @@ export class InstanceTruth {
     this.connected.update(hasStore && host.agent === 'running');
     this.#silent.update(fleet.store.isServing && !isAudible);
     this.#audible.update(isAudible);
-    if (isAudible) instance.isForgotten = false;
+    if (isAudible && this.removals.has('forgotten')) instance.isForgotten = false;
     for (const cause of Object.keys(CAUSES) as Removal['cause'][]) {
       if (!CAUSES[cause](instance, host)) {
         this.removals.delete(cause);

@@ -1,7 +1,10 @@
 /** Commands of an operator, both intended and accidental. */
 import type { Client } from '../../../client/client.ts';
+import { forgetInstances } from '../../../client/holds/forget.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { OVERRIDES_PREFIX, writeOverride } from '../../../model/services/override.ts';
+import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
+import type { Instance } from '../system/instance.ts';
 import type { Fault, FaultContext } from './context.ts';
 
 /** Waits until the store is serving, and keeps it so, because the outcome of a command must be certain. */
@@ -26,6 +29,17 @@ export const OPERATOR_FAULTS = {
     await context.wait();
     await setDrained(false);
   },
+
+  forgetService: (context) =>
+    operate(context, async (client) => {
+      const { instances, store } = context.fleet;
+      const { name } = context.pick(instances);
+      const isExpired = ({ fullName }: Instance) =>
+        Object.values(DEFAULT_PREFIXES).every((prefix) => store.get(`${prefix}/${fullName}`) === undefined);
+      for (const instance of instances) if (instance.name === name && isExpired(instance)) instance.isForgotten = true;
+      context.note(`forget ${name}`);
+      await forgetInstances(client, name);
+    }),
 
   compactStore: (context) =>
     operate(context, async (client) => {

@@ -40,7 +40,7 @@ async function failCheck(context: FaultContext, instance: Instance, durationMs?:
 
 export const PROCESS_FAULTS = {
   restartAgents: onHosts(async (context, host) => {
-    const stopped = host.stopAgent('keep');
+    const stopped = host.stopAgent('restart');
     context.note(`stop the agent of ${host.name} for a restart`);
     await stopped;
     await context.wait(RESTART_MS);

@@ -6,7 +6,8 @@ import { timedCheck } from '../../../registrator/health/definition.ts';
 import { watchOverrides } from '../../../registrator/operate/overrides.ts';
 import type { Service } from '../../../registrator/service.ts';
 import type { Sink, Source } from '../../../registrator/source.ts';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { defaultLayouts } from '../../../registrator/write/layouts.ts';
+import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { Process } from '../platform/scheduler.ts';
 import type { Instance } from './instance.ts';
 import { ENDPOINTS } from './store.ts';
@@ -18,7 +19,7 @@ export class Host {
   readonly name: string;
   readonly ip: string;
   readonly instances: Instance[] = [];
-  /** `restarting`: stopped with the policy `keep`. */
+  /** `restarting`: stopped with the policy `restart`. */
   agent: 'running' | 'killed' | 'restarting' | 'stopping' | 'stopped' = 'killed';
   readonly #log: Logger;
   #process: Process | undefined;
@@ -37,8 +38,8 @@ export class Host {
     this.agent = 'running';
   }
 
-  async stopAgent(kind: 'release' | 'keep'): Promise<void> {
-    this.agent = kind === 'keep' ? 'restarting' : 'stopping';
+  async stopAgent(kind: 'release' | 'restart'): Promise<void> {
+    this.agent = kind === 'restart' ? 'restarting' : 'stopping';
     await this.#process?.call(() => this.#close({ kind }));
     this.#process?.kill();
     if (kind === 'release') this.agent = 'stopped';
@@ -74,7 +75,8 @@ export class Host {
     };
     const options = {
       hostname: this.name,
-      layouts: ['address', 'json'].map(parseLayout),
+      layouts: defaultLayouts(),
+      stateDir: `${SIMULATED_DIRECTORY}/${this.name}`,
       ttlSeconds: TTL_MS / 1_000,
       sources: [source],
       overridden: true,

@@ -7,6 +7,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { Zone } from '../../../registrator/dns/zone.ts';
+import { defaultLayouts } from '../../../registrator/write/layouts.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { type Output, SERVICES } from './reader.ts';
 
@@ -45,11 +46,13 @@ const renderer: Output = ({ client, log, storage, show }) => {
   return () => mirror.freshness;
 };
 
-const dns: Output = ({ client, log, show }) => {
-  const catalog = new Catalog(client, '/catalog/', log);
+const dns: Output = ({ client, log, storage, show }) => {
+  const catalog = new Catalog(client, defaultLayouts(), log, { hold: { storage } });
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   const query = async (name: string) => {
-    const { rcode, answers } = await Promise.resolve(zone.answer({ name: `${name}.service.roster`, type: 'SRV' }));
+    const question = { name: `${name}.service.roster`, type: 'SRV' };
+    await zone.prepare(question.name);
+    const { rcode, answers } = zone.answer(question);
     if (rcode !== 'SERVFAIL')
       show(
         name,
