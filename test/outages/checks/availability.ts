@@ -18,7 +18,7 @@ export class Availability {
   readonly #listed = new Map<InstanceTruth, Stopwatch>();
   readonly #mostLost = new Stopwatch();
 
-  /** Exception: deleting instances together with their markers is a deliberate removal. */
+  /** Exception: an instance whose marker was deleted is not held. */
   forgetAll(): void {
     this.#protected.clear();
   }
@@ -59,6 +59,7 @@ export class Availability {
     // Exception: a reader holds only what it has seen, and an earlier removal may still be on its way.
     else if (
       Math.min(connected.ms, connectedMs) >= RECONNECT_MS + READER_MS &&
+      truth.hasMarker &&
       usable.ms >= AGENT_MS + READER_MS &&
       listed.ms >= READER_MS
     ) {

@@ -80,8 +80,7 @@ export class Checker {
     this.#calm.update(false);
     if (!includesMarkers) return;
     for (const { availability } of this.#lists) availability.forgetAll();
-    // An agent that is repairing its keys may have removals on their way.
-    for (const { connected } of this.truths) connected.update(false);
+    for (const truth of this.truths) truth.deleteMarker();
   }
 }
 

@@ -4,7 +4,7 @@ import type { Fleet } from '../system/fleet.ts';
 import type { Host } from '../system/host.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Reader } from '../system/reader.ts';
-import { AGENT_MS, EXPIRY_MS, PROBE_MS, READER_MS, RECONNECT_MS } from './bounds.ts';
+import { AGENT_MS, EXPIRY_MS, MARKER_REPAIR_MS, PROBE_MS, READER_MS, RECONNECT_MS } from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
 
 const CAUSES = {
@@ -36,6 +36,8 @@ export class InstanceTruth {
   readonly usable = new Stopwatch();
   /** Its agent is running and can use the store. */
   readonly connected = new Stopwatch();
+  /** False from the deletion of its marker until its agent has had the time to restore it. */
+  hasMarker = true;
   /** The store is serving, but receives no renewals. */
   readonly #silent = new Stopwatch();
   /** The agent is running or stopping, and can use the store. */
@@ -52,6 +54,7 @@ export class InstanceTruth {
     const isAudible = hasStore && (host.agent === 'running' || host.agent === 'stopping');
     const couldTell = hasStore && this.#audible.ms >= RECONNECT_MS;
     this.connected.update(hasStore && host.agent === 'running');
+    this.hasMarker ||= this.connected.ms >= MARKER_REPAIR_MS;
     this.#silent.update(fleet.store.isServing && !isAudible);
     this.#audible.update(isAudible);
     if (isAudible && this.removals.has('forgotten')) instance.isForgotten = false;
@@ -65,6 +68,12 @@ export class InstanceTruth {
       removal.dueMs ??= this.#findDue(removal, couldTell);
     }
     this.usable.update(this.removals.size === 0);
+  }
+
+  deleteMarker(): void {
+    this.hasMarker = false;
+    // An agent that is repairing its keys may have removals on their way.
+    this.connected.update(false);
   }
 
   /** The store has gone back to its state at `backupMs`, or to an empty one. */

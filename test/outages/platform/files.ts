@@ -1,4 +1,5 @@
 /** Files in memory, because real I/O would complete at an arbitrary virtual time. */
+import syncFs from 'node:fs';
 import fs from 'node:fs/promises';
 
 export const SIMULATED_DIRECTORY = '/simulated';
@@ -25,6 +26,7 @@ const operations = {
   open: (path: string) => ({
     writeFile: async (text: string) => void files.set(path, text),
     async sync() {},
+    async datasync() {},
     async close() {},
   }),
 };
@@ -38,4 +40,8 @@ export function installFiles(): void {
     module[name] = async (path, ...args) =>
       (String(path).startsWith(SIMULATED_DIRECTORY) ? (simulated as Operation) : real)(path, ...args);
   }
+  const readReal = syncFs.readFileSync as Operation;
+  const readFileSync: Operation = (path, ...args) =>
+    String(path).startsWith(SIMULATED_DIRECTORY) ? read(String(path)) : readReal(path, ...args);
+  Object.assign(syncFs, { readFileSync });
 }

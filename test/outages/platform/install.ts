@@ -17,6 +17,9 @@ let prng = new Prng(0);
 export function installPlatform(): void {
   installTimers();
   installFiles();
+  process.hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6));
+  // The library has no log, and warns of each hold this way.
+  process.emitWarning = () => {};
   Math.random = () => prng.float();
   Object.assign(crypto, {
     randomBytes: (size: number) => Buffer.from(Array.from({ length: size }, () => prng.int(256))),
