@@ -74,6 +74,7 @@ export class Checker {
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   noteRollback(backupMs: number | undefined): void {
     for (const truth of this.truths) truth.rollBack(backupMs);
+    this.#leasedKeys.noteRollback();
   }
 
   noteDeletion({ includesMarkers }: { includesMarkers: boolean }): void {

@@ -9,6 +9,11 @@ import { describeView, type View } from './view.ts';
 export class LeasedKeys {
   /** When the store last had each value, by `<list>:<port>`. */
   readonly #storedMs = new Map<string, number>();
+  #rollbackMs = -1;
+
+  noteRollback(): void {
+    this.#rollbackMs = nowMs();
+  }
 
   update(store: Store): void {
     if (!store.isServing) return;
@@ -21,8 +26,11 @@ export class LeasedKeys {
     // Exception: `resolve` keeps its guard for instances without a marker.
     if (view.reader.name === 'resolve' || view.connectedMs < RECONNECT_MS) return;
     for (const port of view.ports ?? []) {
+      const storedMs = this.#storedMs.get(`${view.name}:${port}`) ?? 0;
+      // Exception: the renderer retains all unmarked keys that a restore or rebuild has lost (confd/keys/retained-keys.ts).
+      if (view.reader.name === 'renderer' && storedMs <= this.#rollbackMs) continue;
       check(
-        port < LEADER_PORT_MIN || nowMs() - (this.#storedMs.get(`${view.name}:${port}`) ?? 0) <= READER_MS,
+        port < LEADER_PORT_MIN || nowMs() - storedMs <= READER_MS,
         'leased-keys',
         () => `${describeView(view)}, although the store no longer has the leased key with port ${port}`,
       );
