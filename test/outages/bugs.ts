@@ -4,13 +4,80 @@ import type { Patch } from '../sim/patch-loader.ts';
 export interface Bug {
   readonly name: string;
   readonly patches: readonly Patch[];
-  /** Faults that expose the bug within a few seeds. */
+  /** Faults that expose the bug with seed 1. */
   readonly faults: readonly string[];
   /** The check that must find it. */
   readonly checker: string;
 }
 
-export const BUGS: readonly Bug[] = [];
+export const BUGS: readonly Bug[] = [
+  {
+    name: 'never-holds',
+    patches: [{ file: 'model/holds/instance-list', find: "isMajority ? 'held' : 'removed'", replace: "'removed'" }],
+    faults: ['partitionHosts'],
+    checker: 'availability',
+  },
+  {
+    name: 'ignores-saved-catalog',
+    patches: [
+      {
+        file: 'client/holds/catalog-reader',
+        find: 'restoreCatalog(this.state, saved, isRead, this.#nowMs());',
+        replace: '',
+      },
+    ],
+    faults: ['partitionHosts', 'restartReaders'],
+    checker: 'availability',
+  },
+  {
+    name: 'holds-deregistered',
+    patches: [{ file: 'model/holds/instance-list', find: "mark.state === 'retracted' || ", replace: '' }],
+    faults: ['deregisterInstances'],
+    checker: 'removal',
+  },
+  {
+    name: 'keeps-refused',
+    patches: [
+      {
+        file: 'client/holds/prober',
+        find: "code === 'ECONNREFUSED' ? 'refused'",
+        replace: "code === 'ECONNREFUSED' ? 'open'",
+      },
+    ],
+    faults: ['partitionHosts', 'killInstances'],
+    checker: 'removal',
+  },
+  {
+    name: 'holds-unmarked',
+    patches: [{ file: 'model/holds/instance-list', find: 'mark === undefined || !isInformed', replace: '!isInformed' }],
+    faults: ['partitionHosts'],
+    checker: 'leased-keys',
+  },
+  {
+    name: 'ignores-reset',
+    patches: [{ file: 'client/watch/checkpoint', find: 'isIntact && isSameCluster ?', replace: 'true ?' }],
+    faults: ['rebuildStore', 'restartAgents'],
+    checker: 'leased-keys',
+  },
+  {
+    name: 'never-resumes',
+    patches: [{ file: 'registrator/operate/overrides', find: 'this.all.delete(service);', replace: '' }],
+    faults: ['drainInstances'],
+    checker: 'convergence',
+  },
+  {
+    name: 'never-stale',
+    patches: [
+      {
+        file: 'client/mirror/freshness',
+        find: 'source.deadlineMs <= nowMs &&',
+        replace: 'source.confirmedMs === 0 &&',
+      },
+    ],
+    faults: ['partitionReaders'],
+    checker: 'freshness',
+  },
+];
 
 export function findBug(name: string): Bug {
   const bug = BUGS.find((each) => each.name === name);
