@@ -42,9 +42,6 @@ export class InstanceTruth {
   readonly #silent = new Stopwatch();
   /** The agent is running or stopping, and can use the store. */
   readonly #audible = new Stopwatch();
-  readonly #serving = new Stopwatch();
-  /** A restore may have brought back its keys on the lease of an earlier agent process, which has yet to expire. */
-  #mayHaveLeftovers = false;
 
   constructor(instance: Instance, host: Host) {
     this.instance = instance;
@@ -60,7 +57,6 @@ export class InstanceTruth {
     this.hasMarker ||= this.connected.ms >= MARKER_REPAIR_MS;
     this.#silent.update(fleet.store.isServing && !isAudible);
     this.#audible.update(isAudible);
-    if (this.#serving.update(fleet.store.isServing).ms >= EXPIRY_MS) this.#mayHaveLeftovers = false;
     if (isAudible && this.removals.has('forgotten')) instance.isForgotten = false;
     for (const cause of Object.keys(CAUSES) as Removal['cause'][]) {
       if (!CAUSES[cause](instance, host)) {
@@ -82,7 +78,6 @@ export class InstanceTruth {
 
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   rollBack(backupMs: number | undefined): void {
-    this.#mayHaveLeftovers = backupMs !== undefined;
     for (const removal of this.removals.values()) {
       if (backupMs !== undefined && removal.dueMs !== undefined && removal.dueMs <= backupMs) continue;
       removal.dueMs = undefined;
@@ -97,8 +92,6 @@ export class InstanceTruth {
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
     // Exception: an agent that stops while it is cut off cannot tell anyone.
     if (cause === 'stopped') return couldTell && this.host.agent === 'stopped' && !isErased ? dueMs : undefined;
-    // Exception: an agent does not delete such keys of an instance that it no longer has.
-    if (cause === 'deregistered' && this.#mayHaveLeftovers) return undefined;
     if (this.connected.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_MS) return dueMs;
     // Exception: only the agent knows of a failed check or a deregistration.
     if (this.#silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
