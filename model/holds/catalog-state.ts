@@ -96,6 +96,11 @@ export class CatalogState {
       known.isFromDisk = false;
       return;
     }
+    if (isReset && known?.mark !== undefined && known.hasRecoveredFrom(record)) {
+      // The restore has lost the current record, which counts as an expiry.
+      this.delete({ prefix, name: instance.name, id: instance.id });
+      return;
+    }
     const [list, tracked] = this.track(record);
     const wasListed = known !== undefined && (known.absence === undefined || known.absence.phase === 'held');
     if (!isReset) tracked.unprovenUntilMs = 0;

@@ -9,6 +9,8 @@ import type { InstanceRecord } from '../services/layout.ts';
  * record exists.
  */
 const DETAILS_GRACE_MS = 10_000;
+/** How many records of an unusable instance are remembered, to recognize them after a restore. */
+const UNUSABLE_RECORDS_MAX = 8;
 
 /** The value and metadata of an instance's key. */
 export interface StoredValue {
@@ -76,6 +78,7 @@ export class TrackedInstance {
   supersededMs = Number.NEGATIVE_INFINITY;
   /** What listeners were last told. */
   published: CatalogInstance | undefined;
+  #unusable: readonly Registration[] | undefined;
   #wasMarked = false;
   #detailsUntilMs = 0;
   #view: CatalogInstance | undefined;
@@ -109,7 +112,15 @@ export class TrackedInstance {
     return this.records.length > 0 && isUsable(this.instance) && this.unprovenUntilMs === 0;
   }
 
+  /** Whether the record shows a failure or drain from which this instance is known to have recovered. */
+  hasRecoveredFrom({ modified, lease, value }: Registration): boolean {
+    const isSame = (old: Registration): boolean =>
+      old.modified === modified && old.lease === lease && old.value === value;
+    return isUsable(this.instance) && this.#unusable?.some(isSame) === true;
+  }
+
   put(record: Registration): void {
+    if (!isUsable(record.instance)) this.#unusable = [...(this.#unusable ?? []), record].slice(-UNUSABLE_RECORDS_MAX);
     this.records = [...this.records.filter(({ prefix }) => prefix !== record.prefix), record];
     this.isFromDisk = false;
   }
