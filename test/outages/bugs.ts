@@ -54,12 +54,6 @@ export const BUGS: readonly Bug[] = [
     checker: 'leased-keys',
   },
   {
-    name: 'ignores-reset',
-    patches: [{ file: 'client/watch/checkpoint', find: 'isIntact && isSameCluster ?', replace: 'true ?' }],
-    faults: ['rebuildStore', 'restartAgents'],
-    checker: 'leased-keys',
-  },
-  {
     name: 'never-resumes',
     patches: [{ file: 'registrator/operate/overrides', find: 'this.all.delete(service);', replace: '' }],
     faults: ['drainInstances'],

@@ -2,8 +2,8 @@
 import type { Client } from '../../../client/client.ts';
 import { forgetInstances } from '../../../client/holds/forget.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { OVERRIDES_PREFIX, writeOverride } from '../../../model/services/override.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
+import { OVERRIDES_PREFIX, writeOverride } from '../../../model/services/override.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Fault, FaultContext } from './context.ts';
 

@@ -1,0 +1,45 @@
+/** Runs the outage simulator as a user does. Seeds are deterministic, so a failure can be replayed with `--seed`. */
+import { execFile } from 'node:child_process';
+import { copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { BUGS } from './bugs.ts';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+
+let folder: string;
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'roster-outages-'));
+  // `npm run check` checks the types.
+  const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+  const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
+  await promisify(execFile)(tsc, ['-p', join(ROOT, 'test', 'outages', 'tsconfig.json'), ...options]);
+  await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+function simulate(...args: string[]): Promise<{ code: unknown; output: string }> {
+  const main = join(folder, 'test', 'outages', 'main.js');
+  return new Promise((resolve) => {
+    execFile(process.execPath, [main, '--workers', '1', ...args], (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
+    );
+  });
+}
+
+describe('the outage simulator', () => {
+  it('finds no violation in the first seeds', async () => {
+    expect(await simulate('--seeds', '2')).toEqual({ code: 0, output: '2 passed, 0 failed\n' });
+  });
+
+  it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker }) => {
+    const { code, output } = await simulate('--bug', name, '--seeds', '1');
+    expect(output).toMatch(new RegExp(`^seed 1 failed at [\\d.]+ s, ${checker}: `));
+    expect(code).toBe(1);
+  });
+});
