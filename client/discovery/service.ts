@@ -69,6 +69,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
   readonly #revisions = new Map<string, number>();
   #loading: Promise<void> | undefined;
   #isLive = false;
+  /** Whether all instances of the last non-empty list had markers, so that an empty list is no accident. */
+  #wasMarked = false;
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
     if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'a service name', name);
@@ -155,14 +157,16 @@ export class Service extends Live<readonly ServiceInstance[]> {
   /** The guard for unmarked instances is not saved, so the file keeps the list from before it. */
   protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {
     const [list] = this.#lists();
-    return (
-      instances.length > 0 && instances.every(({ id, held }) => !held || list?.instances.get(id)?.mark !== undefined)
-    );
+    const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.mark !== undefined;
+    if (instances.length === 0) return this.#wasMarked;
+    this.#wasMarked = instances.every(isMarked);
+    return instances.every((instance) => !instance.held || isMarked(instance));
   }
 
   async #load(): Promise<void> {
     const saved = readSavedCatalog((await this.readSnapshot())?.catalog);
     if (!(saved instanceof InvalidRecord)) this.#reader.restore(saved, ({ name }) => name === this.name);
+    this.#wasMarked = this.#lists().some(({ instances }) => [...instances.values()].some(({ mark }) => mark));
   }
 
   async #followLayout(root: string, signal: AbortSignal): Promise<void> {

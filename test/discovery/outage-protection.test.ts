@@ -1,6 +1,6 @@
 /** Real agents, readers, probes and stores. Only the agents' connections are cut. */
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -107,7 +107,10 @@ describe.each([
     const service = await app.resolve(name, { snapshot: join(folder, 'app') });
     await Promise.all([catalog.listed(), mirror.snapshot([scope], new AbortController().signal, () => {})]);
     await catalog.demand(name);
-    const close = () => Promise.all([catalog.close(), mirror.close(), app.close()]);
+    const close = async () => {
+      app.close();
+      await Promise.all([catalog.close(), mirror.close()]);
+    };
     cleanups.push(close);
     const keys = (seesHeld: boolean) => new Reader(mirror.tree, '', [scope]).withHeld(seesHeld).list(scope);
     const inTemplate = () =>
@@ -165,7 +168,7 @@ describe.each([
   it.each(['release', 'keep'] as const)(
     'holds nothing after a stop with %s, although the port is open',
     async (kind) => {
-      const { hosts, readers } = await startSite('a');
+      const { folder, hosts, readers } = await startSite('a');
       // Otherwise a reader could still be loading the marker, and `resolve` would apply its guard.
       hosts[0]!.relay.cut();
       await readers.reach('a*');
@@ -174,6 +177,7 @@ describe.each([
       await hosts[0]!.agent.flush(30_000);
       await hosts[0]!.agent.close({ kind });
       await readers.reach('');
+      await poll(async () => JSON.parse(await readFile(join(folder, 'app'), 'utf8')).catalog.lists).toEqual([]);
       expect((await client.getPrefix(`${MARKERS_PREFIX}${name}/`)).kvs).toEqual([]);
     },
   );
