@@ -32,6 +32,7 @@ export const GUARD_MS = 60_000;
 const FIRST_PROBE_WAIT_MS = 800;
 /** Probe results that arrive together are applied together. */
 const BATCH_MS = 20;
+const STARTUP_MS = 15_000;
 const TIMER_MS_MAX = 3_600_000;
 
 export interface HoldOptions {
@@ -76,6 +77,7 @@ export class CatalogReader {
   readonly #announced = new Set<string>();
   #demandsAll = false;
   #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
+  #firstListMs: number | undefined;
   #revision = 0;
   #timer: NodeJS.Timeout | undefined;
   #timerMs = Number.POSITIVE_INFINITY;
@@ -129,16 +131,15 @@ export class CatalogReader {
 
   /** Must be called before the keys of a list are stored. Returns whether the store was restored or rebuilt. */
   beginList(revision: number, isFirst: boolean, isKnownReset: boolean): boolean {
-    const elapsed = isFirst && this.#saved !== undefined ? revision - this.#saved.revision : 0;
+    if (this.#firstListMs === undefined) this.#followSaved();
+    this.#firstListMs ??= performance.now();
+    // A range that is added later says nothing about the saved catalog.
+    const isStartup = isFirst && performance.now() - this.#firstListMs < STARTUP_MS;
+    const elapsed = isStartup && this.#saved !== undefined ? revision - this.#saved.revision : 0;
     const isReset = isKnownReset || elapsed < 0 || elapsed >= BUMPED_REVISIONS_MIN;
     if (isReset) {
       this.#mirrors.noteReset();
       this.#parts.tracker.noteReset();
-    }
-    if (isFirst && this.#saved !== undefined && this.#revision === this.#saved.revision) {
-      for (const { name, instances } of this.state.lists()) {
-        if ([...instances.values()].some(({ mark }) => mark !== undefined)) this.#leased.add(name);
-      }
     }
     this.#revision = revision;
     return isReset;
@@ -242,6 +243,13 @@ export class CatalogReader {
     clearTimeout(this.#announcement);
     this.#prober.close();
     await Promise.all([this.#saver?.close(), this.#mirrors.close()]);
+  }
+
+  /** Not before the first list, which shows whether missing markers were lost in a reset. */
+  #followSaved(): void {
+    for (const { name, instances } of this.state.lists()) {
+      if ([...instances.values()].some(({ mark }) => mark !== undefined)) this.#leased.add(name);
+    }
   }
 
   #nowMs(): number {

@@ -107,7 +107,7 @@ export class InstanceList {
     }
     const expired = [...this.#missing].filter((each) => this.#isHoldable(each, facts, nowMs));
     if (expired.length === 0) this.before.clear();
-    else this.#weigh(expired, arrived, hasAged);
+    else this.#weigh(expired, arrived, hasAged, nowMs);
     this.#held = this.#releaseDisplaced(expired.filter(({ absence }) => absence.phase === 'held')).sort(
       (a, b) => b.absence.sinceMs - a.absence.sinceMs || (a.instance.id < b.instance.id ? -1 : 1),
     );
@@ -120,7 +120,12 @@ export class InstanceList {
   }
 
   /** Holds all recent expiries if a new one makes them the majority. */
-  #weigh(expired: readonly MissingInstance[], arrived: ReadonlySet<TrackedInstance>, hasAged: boolean): void {
+  #weigh(
+    expired: readonly MissingInstance[],
+    arrived: ReadonlySet<TrackedInstance>,
+    hasAged: boolean,
+    nowMs: number,
+  ): void {
     const isHolding = expired.some(({ absence }) => absence.phase === 'held');
     const fresh = expired.filter(({ absence }) => absence.phase === 'new');
     if (!isHolding && (hasAged || fresh.length === expired.length)) {
@@ -128,7 +133,11 @@ export class InstanceList {
       this.before = new Map(survivors.map(({ instance }) => [instance.id, instance]));
     }
     for (const { instance } of expired) if (!this.before.has(instance.id)) this.before.set(instance.id, instance);
-    if (fresh.length === 0) return;
+    // During an upgrade, the last instance to expire may be one of an older agent.
+    const hasLostUnmarked = [...this.#missing].some(
+      ({ mark, absence }) => mark === undefined && absence.sinceMs === nowMs,
+    );
+    if (fresh.length === 0 && !hasLostUnmarked) return;
     const isMajority = 2 * expired.length > this.before.size || expired.length > this.#serving().length;
     for (const each of isMajority ? expired : fresh) {
       // An instance that has already left the list must prove that it is alive.

@@ -128,6 +128,11 @@ describe('expired instances', () => {
     expect(reader.state.lists()).toEqual([]);
   });
 
+  it('are held if an unmarked instance was the last to expire', () => {
+    const reader = new Reader('a').registerUnmarked('z').expire('a').wait(1_000).expire('z');
+    expect(reader.probe('a', 'open').list()).toBe('a*');
+  });
+
   it('stay held while the others return one by one', () => {
     const reader = new Reader('abc').expire('abc').wait(3_600_000);
     expect(reader.register('a', { lease: 'x' }).register('b', { lease: 'y' }).list()).toBe('a b c*');
