@@ -71,6 +71,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
   #isLive = false;
   /** Whether all instances of the last non-empty list had markers, so that an empty list is no accident. */
   #wasMarked = false;
+  /** Decided when a list is made, because the catalog can change again before it is saved. */
+  readonly #worthSaving = new WeakSet<readonly ServiceInstance[]>();
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
     if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'a service name', name);
@@ -154,13 +156,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
     return this.#instances();
   }
 
-  /** The guard for unmarked instances is not saved, so the file keeps the list from before it. */
   protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {
-    const [list] = this.#lists();
-    const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.mark !== undefined;
-    if (instances.length === 0) return this.#wasMarked;
-    this.#wasMarked = instances.every(isMarked);
-    return instances.every((instance) => !instance.held || isMarked(instance));
+    return this.#worthSaving.has(instances);
   }
 
   async #load(): Promise<void> {
@@ -198,8 +195,15 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   #instances(): ServiceInstance[] {
+    const [list] = this.#lists();
     // Callers connect to the port.
-    return this.#lists().flatMap((list) => list.guarded(({ port }) => port !== 0).map(toServiceInstance));
+    const instances = list?.guarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
+    const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.mark !== undefined;
+    if (instances.length > 0) this.#wasMarked = instances.every(isMarked);
+    // The guard for unmarked instances is not saved, so the file keeps the list from before it.
+    const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));
+    if (instances.length === 0 ? this.#wasMarked : !isGuarded) this.#worthSaving.add(instances);
+    return instances;
   }
 
   #layers(): Snapshot['layers'] {

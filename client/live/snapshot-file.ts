@@ -47,9 +47,7 @@ export class SnapshotFile {
   /** Replaces the file as a whole. If several wait, only the latest is written. */
   save(snapshot: Snapshot): Promise<void> {
     this.#latest = snapshot;
-    this.#writing ??= this.#write().finally(() => {
-      this.#writing = undefined;
-    });
+    this.#writing ??= this.#write();
     return this.#writing;
   }
 
@@ -60,10 +58,13 @@ export class SnapshotFile {
       try {
         await replaceFile(this.path, `${JSON.stringify({ format: FORMAT, revision, layers, catalog }, null, 2)}\n`);
       } catch (error) {
+        this.#writing = undefined;
         const { message } = error as Error;
         throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the snapshot ${this.path}: ${message}`);
       }
     }
+    // Not in a later callback, which could miss a snapshot that arrives in between.
+    this.#writing = undefined;
   }
 }
 
