@@ -122,7 +122,8 @@ describe('nginx behind a renderer with min_keys', () => {
     await define(3, 'after-expiry');
     agent = startAgent();
     await expect.poll(listed('after-expiry')).toBe(true);
-    expect(await keys()).toBe(SERVICES);
+    // Held instances count toward min_keys, so the file changes before all instances have registered again.
+    await expect.poll(keys).toBe(SERVICES);
 
     await expect.poll(() => crowd.visits).toBeGreaterThan(REQUESTS_MIN);
     await crowd.stop();
