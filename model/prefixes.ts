@@ -1,5 +1,6 @@
 /** Where Roster's programs keep their records, and report about services, programs and files. */
 
+import { NODES_PREFIX } from './fleet/node-record.ts';
 import { PROGRAMS_PREFIX } from './releases/report.ts';
 import { PUBLISHED_PREFIX } from './renderer-report.ts';
 import { FAILURES_PREFIX } from './services/failure.ts';
@@ -14,6 +15,7 @@ import { READS_PREFIX } from './services/reads.ts';
 export const REPORT_PREFIXES = [
   FAILURES_PREFIX,
   HOLDS_PREFIX,
+  NODES_PREFIX,
   PROGRAMS_PREFIX,
   PUBLISHED_PREFIX,
   READS_PREFIX,

@@ -277,6 +277,12 @@ export function gatherServices(
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? anyAddress : guardedResolver() };
   const sources = makeSources(options, checks, log);
   const names = new NameWarnings(log);
+  // Later steps recognize an unchanged service by its identity.
+  const copies = new WeakMap<Service, Service>();
+  const withNode = (service: Service): Service => {
+    if (!copies.has(service)) copies.set(service, { ...service, node: options.hostname });
+    return copies.get(service)!;
+  };
   const context: SourceContext = {
     hostname: options.hostname,
     tags: options.tags ?? [],
@@ -290,7 +296,7 @@ export function gatherServices(
       new Promise<void>((resolve) => {
         const set: Sink['set'] = (group, services, complete) => {
           names.check(services);
-          monitor.set(group, services, complete);
+          monitor.set(group, services.map(withNode), complete);
         };
         source.start({ set, checkHost: (found) => state.checkHost(found), ready: () => resolve() }, context);
       }),

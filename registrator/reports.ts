@@ -1,5 +1,4 @@
 /** Makes the records that tell people why services fail and which keys they read (`model/`). */
-import { hostname } from 'node:os';
 import { stripVTControlCharacters } from 'node:util';
 import type { Logger } from '../lib/host/log.ts';
 import {
@@ -77,7 +76,7 @@ function failureRecord(service: Service, agent: string): FailureRecord {
     since: isoTime(failures[0]!.sinceMs),
     address: formatEndpoint(service),
     agent,
-    host: hostname(),
+    host: agent,
     zone: zone === undefined ? undefined : safeText(zone),
     held: service.held,
     checks: failures.slice(0, FAILED_CHECKS_MAX).map(({ check, sinceMs, output }) => ({
@@ -126,7 +125,7 @@ function readsRecords(agent: string, services: readonly Service[]): [string, str
     for (const key of keys) all.add(key);
   }
   return [...reads].map(([name, keys]) => {
-    const record: ReadsRecord = { host: hostname(), keys: [...keys].sort().slice(0, READS_MAX) };
+    const record: ReadsRecord = { host: agent, keys: [...keys].sort().slice(0, READS_MAX) };
     return [`${READS_PREFIX}${name}/${agent}`, JSON.stringify(record)];
   });
 }

@@ -179,7 +179,17 @@ export class Registration extends KeptKeys {
     const { port, protocol = 'tcp', address } = this.#options;
     const { name, id } = this;
     const origin = `program:${basename(process.argv[1] ?? process.execPath)}`;
-    return { name, id, ip: address ?? ownAddress(), port, protocol, state: this.#state, ...this.#details, origin };
+    return {
+      name,
+      id,
+      node: hostname(),
+      ip: address ?? ownAddress(),
+      port,
+      protocol,
+      state: this.#state,
+      ...this.#details,
+      origin,
+    };
   }
 }
 

@@ -31,7 +31,7 @@ export interface FailureRecord {
   readonly address: string;
   /** The node id of the agent, with which the default ids of its services begin. */
   readonly agent: string;
-  /** The host name of the agent's machine. */
+  /** The same as `agent`. Before 0.3.0, the operating system's host name. */
   readonly host: string;
   /** The attribute `zone` of the service. */
   readonly zone?: string | undefined;

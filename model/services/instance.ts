@@ -23,6 +23,8 @@ export interface Instance {
   readonly name: string;
   /** Unique within the service. */
   readonly id: string;
+  /** The node of its owner. Read from a default ID if the record does not name it, as before 0.3.0. */
+  readonly node?: string | undefined;
   /** IPv6 without brackets. */
   readonly ip: string;
   /** 0 if the instance has no port. */
@@ -67,9 +69,9 @@ export type InstanceName = Pick<Instance, 'name' | 'id'>;
 
 /** The field order is fixed, so that an unchanged instance causes no write. */
 export function toDocument(definition: InstanceDefinition): object {
-  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host } = definition;
+  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node } = definition;
   const weight = state === 'up' ? readWeightAttribute(attrs) : 0;
-  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host };
+  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node };
 }
 
 /** Ignores unknown fields, which newer agents and other writers may add. */
@@ -91,7 +93,21 @@ function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, 
   if (attrs === undefined) return rejectField('attrs', 'an object with string values');
   if (addresses === undefined) return rejectField('addresses', 'an object with string values');
   const host = readHostHealth(fields.host);
-  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, ...(host && { host }) };
+  const node = isString(fields.node) && fields.node !== '' ? fields.node : readNodeFromId(id);
+  return {
+    name,
+    id,
+    ip,
+    port,
+    protocol,
+    state,
+    weight,
+    tags,
+    attrs,
+    addresses,
+    ...(host && { host }),
+    ...(node && { node }),
+  };
 }
 
 /** Drops the name `__proto__`, which is unsafe for callers that copy the map. */
@@ -134,6 +150,11 @@ export function readEndpoint({ name, id }: InstanceName, text: string): Instance
 /** Returns `<hostname>:<unit>:<port>`, followed by the protocol unless it is TCP. */
 export function formatDefaultId(hostname: string, unit: string, port: number, protocol: Protocol): string {
   return `${hostname}:${unit}:${port}${protocol === 'tcp' ? '' : `:${protocol}`}`;
+}
+
+/** Returns undefined unless `id` has the form of {@link formatDefaultId}, which may be followed by `@<address>`. */
+export function readNodeFromId(id: string): string | undefined {
+  return /^([^:]+):[^:]+:\d+(?::(?:udp|sctp))?(?:@.+)?$/.exec(id)?.[1];
 }
 
 /** The weight that an instance has while it is `up`. */

@@ -26,7 +26,10 @@ export function serviceOf(
     state: 'up',
     origin,
     tags: [...tags, ...common, ...(protocol === 'tcp' ? [] : [protocol])],
-    attrs: Object.fromEntries(Object.entries(attrs).map(([key, value]) => [key.toLowerCase(), value])),
+    attrs: {
+      ...Object.fromEntries(Object.entries(attrs).map(([key, value]) => [key.toLowerCase(), value])),
+      ...(definition.weight === undefined ? {} : { weight: String(definition.weight) }),
+    },
     ...(addresses === undefined ? {} : { addresses }),
     ...(reads === undefined ? {} : { reads }),
   };

@@ -8,6 +8,7 @@ import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { PROTOCOLS } from '../../model/services/instance.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
+import { OVERRIDE_WEIGHT_MAX } from '../../model/services/override.ts';
 import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import { withPort } from '../address/tagged.ts';
 import { parseStatuses } from '../health/statuses.ts';
@@ -79,6 +80,7 @@ const address = z
 /** The port of a service that has none, so that a missing one is still a mistake. */
 export const NO_PORT = 'none';
 const PORT_EXPECTED = 'expected a single port from 1 to 65535 (the port that clients connect to)';
+const WEIGHT_EXPECTED = `expected an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`;
 const port = z.preprocess(fromText, z.int({ error: PORT_EXPECTED }).min(1).max(65_535));
 const text = z.string({ error: 'expected a string; put the value in quotes' });
 const attribute = z.union([z.string(), z.number(), z.boolean()]).transform(String);
@@ -164,6 +166,8 @@ const fields = z.strictObject({
     .optional(),
   tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of strings' }).optional(),
   attrs: z.record(z.string(), attribute).optional(),
+  /** Replaces the attribute `weight`. */
+  weight: z.preprocess(fromText, z.int({ error: WEIGHT_EXPECTED }).min(0).max(OVERRIDE_WEIGHT_MAX)).optional(),
   /** The keys that the service reads; with a slash at the end, all keys below. */
   reads: readKeys.optional(),
   /** Further addresses by tag: `ip`, `ip:port`, or Consul's object with `address` and `port`. */

@@ -1,0 +1,176 @@
+/** One instance as operators see it: its keys in all layouts, its failure record, its override and its holds. */
+import { InvalidRecord } from '../invalid-record.ts';
+import { isUsable, mergeRecords } from '../services/catalog.ts';
+import type { FailedCheck, FailureRecord } from '../services/failure.ts';
+import {
+  formatEndpoint,
+  type Instance,
+  type InstanceName,
+  readNodeFromId,
+  readWeightAttribute,
+  type ServiceState,
+} from '../services/instance.ts';
+import type { InstanceRecord } from '../services/layout.ts';
+import type { Override } from '../services/override.ts';
+import type { InstancePart } from './records.ts';
+
+/**
+ * - `invalid`: the instance has keys, but no output can read any of them;
+ * - `expired`: its keys have expired, and its agent has not removed it;
+ * - `held`: it has expired, and a reader reports that it still hands it out.
+ */
+export type InstanceState = ServiceState | 'invalid' | 'expired' | 'held';
+
+export const STATE_LABELS: Readonly<Record<InstanceState, string>> = {
+  up: 'healthy',
+  failing: 'unhealthy',
+  starting: 'starting',
+  draining: 'draining',
+  maintenance: 'maintenance',
+  invalid: 'invalid',
+  expired: 'expired',
+  held: 'held',
+};
+
+/** A reader's report that it hands out an expired instance. */
+export interface InstanceHold {
+  readonly node: string;
+  /** ISO 8601. */
+  readonly since: string;
+}
+
+export interface InstanceStatus extends InstanceName {
+  readonly node: string | undefined;
+  /** `ip:port`; undefined if no record has it. */
+  readonly address: string | undefined;
+  /** Additional addresses by tag. */
+  readonly addresses: Instance['addresses'];
+  readonly zone: string | undefined;
+  /** The weight while it is healthy; undefined if only the address is registered. */
+  readonly weight: number | undefined;
+  readonly tags: Instance['tags'];
+  readonly attrs: Instance['attrs'];
+  readonly state: InstanceState;
+  /** When the state began, in Unix milliseconds; undefined unless a record says so. */
+  readonly since: number | undefined;
+  /** The reason for the state in one line, or ''. Contains text from users and checks. */
+  readonly detail: string;
+  /** The merged record of the layouts; undefined if there is no valid one. */
+  readonly instance: Instance | undefined;
+  /** It is registered as usable. With `--max-withdrawn`, that includes some unhealthy instances. */
+  readonly isInUse: boolean;
+  readonly override: Override;
+  /** An override drains the instance, but no agent has applied it, so the instance still receives traffic. */
+  readonly isOverridePending: boolean;
+  readonly checks: readonly FailedCheck[];
+  /** The nodes whose readers hold it. */
+  readonly heldBy: readonly string[];
+  /** Its records that agents and readers ignore. */
+  readonly errors: readonly { readonly key: string; readonly reason: string }[];
+  /** Its keys, one for each layout. */
+  readonly keys: readonly string[];
+  /** The lease of the first key, in decimal; `0` for none. */
+  readonly lease: string;
+}
+
+/** Returns undefined if nothing shows that the instance exists, as with a leftover weight override. */
+export function buildInstanceStatus(
+  { name, id }: InstanceName,
+  parts: readonly InstancePart[],
+  holds: readonly InstanceHold[] = [],
+): InstanceStatus | undefined {
+  const facts = collectFacts(parts);
+  const { records, stored, failure, override, errors } = facts;
+  const record = records.length > 1 ? mergeRecords(records)[0] : records[0];
+  const instance = record?.instance;
+  const state = chooseState(facts, instance, holds.length > 0);
+  if (state === undefined) return undefined;
+  const { attrs = {}, addresses = {}, tags = [] } = instance ?? {};
+  const isInUse = instance !== undefined && isUsable(instance);
+  const status = {
+    name,
+    id,
+    node: instance?.node ?? (failure?.agent || undefined) ?? readNodeFromId(id),
+    address: instance === undefined ? failure?.address || undefined : formatEndpoint(instance),
+    addresses,
+    zone: attrs.zone ?? failure?.zone,
+    // The stored weight of an unusable instance is 0, so show the one that it will have again.
+    weight: record?.layout !== 'json' ? undefined : isInUse ? record.instance.weight : readWeightAttribute(attrs),
+    tags,
+    attrs,
+    state,
+    since: readTime(state === 'failing' ? failure?.since : state === 'held' ? holds[0]?.since : undefined),
+    detail: '',
+    instance,
+    isInUse,
+    override,
+    isOverridePending: isInUse && override.state !== undefined,
+    checks: failure?.checks ?? [],
+    heldBy: state === 'held' ? [...new Set(holds.map(({ node }) => node))] : [],
+    errors,
+    keys: stored.map(({ key }) => key),
+    lease: stored[0]?.lease ?? '0',
+  };
+  status.detail = describeState(status);
+  return status;
+}
+
+interface Facts {
+  readonly records: InstanceRecord[];
+  readonly stored: InstancePart[];
+  readonly errors: InstanceStatus['errors'][number][];
+  failure?: FailureRecord;
+  override: Override;
+  isMarked: boolean;
+}
+
+function collectFacts(parts: readonly InstancePart[]): Facts {
+  const facts: Facts = { records: [], stored: [], errors: [], override: {}, isMarked: false };
+  for (const part of parts) {
+    if (part.kind === 'marker') {
+      facts.isMarked = true;
+      continue;
+    }
+    const { kind, record, key } = part;
+    if (kind === 'instance') facts.stored.push(part);
+    if (record instanceof InvalidRecord) facts.errors.push({ key, reason: record.reason });
+    else if (kind === 'instance') facts.records.push(record);
+    else if (kind === 'override') facts.override = record;
+    else facts.failure = record;
+  }
+  return facts;
+}
+
+function chooseState(facts: Facts, instance: Instance | undefined, isHeld: boolean): InstanceState | undefined {
+  const { stored, failure, override, isMarked } = facts;
+  if (instance !== undefined && isUsable(instance)) return failure === undefined ? 'up' : 'failing';
+  if (instance !== undefined) return override.state ?? instance.state;
+  if (stored.length > 0) return 'invalid';
+  // The layout `address` has no key for a drained or unhealthy instance, so these records stand in.
+  if (override.state !== undefined) return override.state;
+  if (failure !== undefined) return 'failing';
+  if (isHeld) return 'held';
+  return isMarked ? 'expired' : undefined;
+}
+
+function describeState(status: InstanceStatus): string {
+  const { state, instance, isInUse, override, checks, heldBy, errors } = status;
+  if (status.isOverridePending) return `${override.state} requested, but still in use`;
+  if (state === 'held') return `expired; held by ${heldBy.join(', ')}`;
+  if (state === 'expired') return 'its agent stopped renewing it';
+  if (state === 'invalid') return errors[0]?.reason ?? '';
+  const hostCheck = instance?.host?.checks.find((check) => check.status === 'critical');
+  if (state === 'failing') {
+    const output = firstLine(checks[0]?.output || checks[0]?.check || hostCheck?.output || hostCheck?.name || '');
+    return isInUse ? `still in use (--max-withdrawn): ${output}` : output;
+  }
+  if (errors[0] !== undefined) return `invalid record ignored: ${errors[0].reason}`;
+  return instance === undefined ? 'not registered' : firstLine(hostCheck?.notes ?? '');
+}
+
+const firstLine = (text: string): string => text.split('\n', 1)[0] ?? '';
+
+export function readTime(iso: string | undefined): number | undefined {
+  const ms = iso === undefined ? Number.NaN : Date.parse(iso);
+  return Number.isNaN(ms) ? undefined : ms;
+}

@@ -1,0 +1,128 @@
+/**
+ * What agents and renderers report about themselves. Each process has two keys: a record on a lease of three days, and a
+ * liveness key on a short lease. A clean stop removes both, so a record without its liveness key is a vanished process.
+ */
+import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isRecordOf, isString, isStringList } from '../json.ts';
+
+/** Followed by `<node>/<process>` for the record, and by `<node>/<process>/alive` for the liveness key. */
+export const NODES_PREFIX = '/_roster/nodes/';
+const ALIVE = 'alive';
+
+export const NODE_RECORD_TTL_SECONDS = 3 * 86_400;
+/** A running process renews the lease of its record at least this often, so the remaining TTL dates its disappearance. */
+export const NODE_RECORD_RENEWAL_SECONDS = 40;
+/** Limit on the entries of `services`, `uses` and `holds`, and on the instances of one hold. */
+export const NODE_RECORD_ENTRIES_MAX = 200;
+/** In `uses`: the renderer uses every service, or more than can be listed. */
+export const EVERY_SERVICE = '*';
+
+const ROLES = ['agent', 'renderer'] as const;
+export type NodeRole = (typeof ROLES)[number];
+
+export interface ReportedHold {
+  readonly service: string;
+  /** The IDs of the expired instances that the reader still hands out. */
+  readonly instances: readonly string[];
+  /** ISO 8601. */
+  readonly since: string;
+}
+
+export interface ReportedStaleness {
+  /** The part of the process that is stale, such as `catalog`. */
+  readonly reader: string;
+  readonly cause: string;
+  /** The last confirmation by the store, in ISO 8601; undefined if there has been none. */
+  readonly since?: string | undefined;
+}
+
+export interface NodeRecord {
+  readonly role: NodeRole;
+  readonly version: string;
+  /** Agents: the number of instances in any state. */
+  readonly instances: number;
+  /** Agents: the number of instances by service. */
+  readonly services: Readonly<Record<string, number>>;
+  /** Renderers: the services in their files, which matters after their reports have expired. */
+  readonly uses: readonly string[];
+  readonly stale: readonly ReportedStaleness[];
+  readonly holds: readonly ReportedHold[];
+}
+
+export interface NodeKey {
+  readonly node: string;
+  /** Unique on the node, and the same after a restart. */
+  readonly process: string;
+  readonly isLiveness: boolean;
+}
+
+export const formatNodePrefix = (node: string): string => `${NODES_PREFIX}${encodeURIComponent(node)}/`;
+
+export function formatNodeKey({ node, process, isLiveness }: NodeKey): string {
+  return `${formatNodePrefix(node)}${encodeURIComponent(process)}${isLiveness ? `/${ALIVE}` : ''}`;
+}
+
+export function readNodeKey(key: string): NodeKey | undefined {
+  const [node, process, suffix, extra] = key.slice(NODES_PREFIX.length).split('/', 4);
+  if (!node || !process || (suffix ?? ALIVE) !== ALIVE || extra !== undefined) return undefined;
+  try {
+    return { node: decodeURIComponent(node), process: decodeURIComponent(process), isLiveness: suffix === ALIVE };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Sorts and limits the entries, so that an unchanged process causes no write. */
+export function writeNodeRecord({ role, version, instances, services, uses, stale, holds }: NodeRecord): string {
+  const limit = <T>(items: readonly T[]): T[] => items.slice(0, NODE_RECORD_ENTRIES_MAX);
+  const names = limit(Object.keys(services).sort());
+  return JSON.stringify({
+    role,
+    version,
+    instances,
+    services: Object.fromEntries(names.map((name) => [name, services[name]])),
+    uses: uses.length > NODE_RECORD_ENTRIES_MAX ? [EVERY_SERVICE] : [...uses].sort(),
+    stale,
+    holds: limit(holds).map((hold) => ({ ...hold, instances: limit(hold.instances) })),
+  });
+}
+
+/** Ignores unknown fields, which newer versions may add. */
+export function readNodeRecord(text: string): NodeRecord | InvalidRecord {
+  const fields = parseObject(text);
+  if (fields instanceof InvalidRecord) return fields;
+  const { role, version, instances = 0, services = {}, uses = [], stale = [], holds = [] } = fields;
+  if (!isOneOf(role, ROLES)) return rejectField('role', ROLES.join(' or '));
+  if (!isString(version)) return rejectField('version', 'a string');
+  if (!isCount(instances)) return rejectField('instances', 'a non-negative integer');
+  if (!isRecordOf(services, isCount)) return rejectField('services', 'an object with integer values');
+  if (!isStringList(uses)) return rejectField('uses', 'a list of strings');
+  if (!Array.isArray(stale) || !stale.every(isStaleness)) return rejectField('stale', 'a list of stale readers');
+  if (!Array.isArray(holds) || !holds.every(isHold)) return rejectField('holds', 'a list of holds');
+  return {
+    role,
+    version,
+    instances,
+    services: services as NodeRecord['services'],
+    uses: uses as string[],
+    stale,
+    holds,
+  };
+}
+
+const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
+
+const isStaleness = (value: unknown): value is ReportedStaleness =>
+  isObject(value) && isString(value.reader) && isString(value.cause) && isOptionalString(value.since);
+
+const isHold = (value: unknown): value is ReportedHold =>
+  isObject(value) && isString(value.service) && isStringList(value.instances) && isString(value.since);
+
+/**
+ * How long a vanished process has been unreachable at least, given the remaining TTL of its record's lease. The true time
+ * is longer if the lease was extended, as etcd does on a leader change. Returns 0 if the TTL proves nothing.
+ */
+export function minUnreachableSeconds(remainingTtlSeconds: number): number {
+  if (remainingTtlSeconds < 0) return 0;
+  return Math.max(0, NODE_RECORD_TTL_SECONDS - remainingTtlSeconds - NODE_RECORD_RENEWAL_SECONDS);
+}

@@ -1,0 +1,110 @@
+/** One node as operators see it: the records of its processes, its rendered files and its instances. */
+import { InvalidRecord } from '../invalid-record.ts';
+import type { InstanceStatus } from './instance-status.ts';
+import type { NodeRecord, NodeRole, ReportedHold, ReportedStaleness } from './node-record.ts';
+import type { NodePart } from './records.ts';
+
+/**
+ * `unknown`: nothing proves either of the other states. Agents before 0.3.0, `client.register` and users without
+ * permission write no record.
+ */
+export type NodeState = 'alive' | 'unreachable' | 'unknown';
+
+export interface ProcessStatus extends NodeRecord {
+  readonly process: string;
+  readonly state: NodeState;
+  readonly key: string;
+  /** The lease of the record, in decimal. See `minUnreachableSeconds`. */
+  readonly lease: string;
+}
+
+export interface NodeStatus {
+  readonly name: string;
+  /** `unreachable` if any of its processes is. */
+  readonly state: NodeState;
+  readonly runs: readonly NodeRole[];
+  readonly versions: readonly string[];
+  /** The number of its instances that are registered now, in any state. */
+  readonly instances: number;
+  /** The number of instances that its unreachable processes had. */
+  readonly hadInstances: number;
+  /** The instances of its unreachable processes that are no longer listed, by service. */
+  readonly lost: ReadonlyMap<string, number>;
+  /** Only from live processes, like `holds`. */
+  readonly stale: readonly ReportedStaleness[];
+  readonly holds: readonly ReportedHold[];
+  readonly processes: readonly ProcessStatus[];
+}
+
+/** A process is `alive` or `unreachable` here. Only its node's instances can make it `unknown`. */
+export function readProcesses(parts: readonly NodePart[]): ProcessStatus[] {
+  const live = new Set(parts.flatMap((part) => (part.kind === 'liveness' ? part.process : [])));
+  return parts.flatMap((part): ProcessStatus | [] => {
+    if (part.kind !== 'process' || part.record instanceof InvalidRecord) return [];
+    const { process, key, lease, record } = part;
+    return { ...record, process, key, lease, state: live.has(process) ? 'alive' : 'unreachable' };
+  });
+}
+
+/** `instances` are all that name this node. */
+export function buildNodeStatus(
+  name: string,
+  parts: readonly NodePart[],
+  instances: readonly InstanceStatus[],
+): NodeStatus {
+  const registered = instances.filter(isRegistered);
+  const processes = withSuccessors(readProcesses(parts), registered);
+  const alive = processes.filter(({ state }) => state === 'alive');
+  const vanished = processes.filter(({ state }) => state === 'unreachable');
+  const runs = new Set(processes.map(({ role }) => role));
+  if (parts.some(({ kind }) => kind === 'file')) runs.add('renderer');
+  const isKnown = alive.length > 0 && alive.length === processes.length;
+  return {
+    name,
+    state: vanished.length > 0 ? 'unreachable' : isKnown ? 'alive' : 'unknown',
+    runs: [...runs].sort(),
+    versions: [...new Set([...alive, ...vanished].map(({ version }) => version))].sort(),
+    instances: registered.length,
+    hadInstances: vanished.reduce((sum, { instances: had }) => sum + had, 0),
+    lost: countMissing(processes, instances),
+    stale: alive.flatMap(({ stale }) => stale),
+    holds: alive.flatMap(({ holds }) => holds),
+    processes,
+  };
+}
+
+/** Whether a running owner keeps a key for the instance. */
+export const isRegistered = ({ keys, checks }: InstanceStatus): boolean => keys.length > 0 || checks.length > 0;
+
+/** If everything that a vanished agent had is still registered, an agent that writes no record may have replaced it. */
+function withSuccessors(processes: ProcessStatus[], registered: readonly InstanceStatus[]): ProcessStatus[] {
+  if (processes.every(({ state }) => state === 'alive')) return processes;
+  const missing = countMissing(processes, registered);
+  return processes.map((process) => {
+    const names = Object.keys(process.services);
+    const isReplaced = process.state === 'unreachable' && names.length > 0 && !names.some((name) => missing.has(name));
+    return isReplaced ? { ...process, state: 'unknown' } : process;
+  });
+}
+
+/** Counts the instances of unreachable processes that `listed` does not account for, by service. */
+function countMissing(processes: readonly ProcessStatus[], listed: readonly InstanceStatus[]): Map<string, number> {
+  const missing = new Map<string, number>();
+  if (!processes.some(({ state }) => state === 'unreachable')) return missing;
+  const add = (counts: Map<string, number>, name: string, count: number) =>
+    counts.set(name, (counts.get(name) ?? 0) + count);
+  const unclaimed = new Map<string, number>();
+  for (const { name } of listed) add(unclaimed, name, 1);
+  for (const { state, services } of processes) {
+    for (const [name, count] of Object.entries(services)) {
+      if (state === 'alive') add(unclaimed, name, -count);
+      else if (state === 'unreachable') add(missing, name, count);
+    }
+  }
+  for (const [name, had] of missing) {
+    const count = had - Math.max(0, unclaimed.get(name) ?? 0);
+    if (count > 0) missing.set(name, count);
+    else missing.delete(name);
+  }
+  return missing;
+}

@@ -1,0 +1,81 @@
+/** Parses the keys that describe a fleet. A live view can cache the result for each key. */
+import { InvalidRecord } from '../invalid-record.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate, publishingNode, readPublished } from '../renderer-report.ts';
+import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../services/failure.ts';
+import { MARKERS_PREFIX, readMarker } from '../services/hold-marker.ts';
+import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../services/layout.ts';
+import { OVERRIDES_PREFIX, type Override, readOverride } from '../services/override.ts';
+import { NODES_PREFIX, type NodeRecord, readNodeKey, readNodeRecord } from './node-record.ts';
+
+/** The prefixes of the default layouts, with their trailing slashes. */
+export const DEFAULT_ROOTS: readonly string[] = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
+
+export interface FleetKey {
+  readonly key: string;
+  readonly value: string;
+  /** In decimal; `0` for none. */
+  readonly lease: string;
+}
+
+type Stored = Omit<FleetKey, 'value'>;
+
+/** A key about one instance. A `marker` says that the instance's owner has not removed it. */
+export type InstancePart = Stored & { readonly name: string; readonly id: string } & (
+    | { readonly kind: 'instance'; readonly record: InstanceRecord | InvalidRecord }
+    | { readonly kind: 'override'; readonly record: Override | InvalidRecord }
+    | { readonly kind: 'failure'; readonly record: FailureRecord }
+    | { readonly kind: 'marker' }
+  );
+
+/** A key about one node. */
+export type NodePart = Stored & { readonly node: string } & (
+    | { readonly kind: 'process'; readonly process: string; readonly record: NodeRecord | InvalidRecord }
+    | { readonly kind: 'liveness'; readonly process: string }
+    | { readonly kind: 'file'; readonly record: PublishedTemplate | undefined }
+  );
+
+export type FleetRecord = InstancePart | NodePart;
+
+export const isInstancePart = (record: FleetRecord): record is InstancePart => 'id' in record;
+
+/** `roots` are the prefixes of the layouts, with trailing slashes. Returns undefined for a key that says nothing. */
+export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAULT_ROOTS): FleetRecord | undefined {
+  const { key, value, lease } = stored;
+  if (key.startsWith(NODES_PREFIX)) return readNodePart(stored);
+  if (key.startsWith(PUBLISHED_PREFIX)) {
+    return { kind: 'file', key, lease, node: publishingNode(key), record: readPublished(value) };
+  }
+  const root = findRoot(key, RECORD_ROOTS) ?? findRoot(key, roots);
+  const slash = key.lastIndexOf('/');
+  if (root === undefined || slash <= root.length || slash === key.length - 1) return undefined;
+  const name = key.slice(root.length, slash);
+  const id = key.slice(slash + 1);
+  if (root === OVERRIDES_PREFIX) return { kind: 'override', key, lease, name, id, record: readOverride(value) };
+  if (root === FAILURES_PREFIX) {
+    const record = readFailure(value);
+    return record && { kind: 'failure', key, lease, name, id, record };
+  }
+  if (root === MARKERS_PREFIX) {
+    const marker = readMarker(value);
+    const isRemoved = marker instanceof InvalidRecord || Object.keys(marker.leases).length === 0;
+    return isRemoved ? undefined : { kind: 'marker', key, lease, name, id };
+  }
+  return { kind: 'instance', key, lease, name, id, record: readInstance(key.slice(root.length), value) };
+}
+
+const RECORD_ROOTS = [OVERRIDES_PREFIX, FAILURES_PREFIX, MARKERS_PREFIX];
+
+/** The longest match, because one prefix may lie within another. */
+function findRoot(key: string, roots: readonly string[]): string | undefined {
+  let found: string | undefined;
+  for (const root of roots) if (key.startsWith(root) && root.length > (found?.length ?? -1)) found = root;
+  return found;
+}
+
+function readNodePart({ key, value, lease }: FleetKey): NodePart | undefined {
+  const place = readNodeKey(key);
+  if (place === undefined) return undefined;
+  const { node, process } = place;
+  if (place.isLiveness) return { kind: 'liveness', key, lease, node, process };
+  return { kind: 'process', key, lease, node, process, record: readNodeRecord(value) };
+}
