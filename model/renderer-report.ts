@@ -3,7 +3,7 @@
  * of Node.js.
  */
 
-import { isOptionalString, isStringList, objectOf } from './json.ts';
+import { isObject, isOptionalString, isRecordOf, isStringList, objectOf } from './json.ts';
 import { parseReleaseReport, type Rejection } from './releases/report.ts';
 
 /** Prefix of the published keys. Templates never see them. */
@@ -14,6 +14,22 @@ export const OUTPUT_BYTES_MAX = 64 * 1024;
 
 /** Limit on the entries of `reads`. */
 export const PUBLISHED_READS_MAX = 100;
+
+/** Limit on the entries of `services`. */
+export const PUBLISHED_SERVICES_MAX = 256;
+
+/** Limit on the held instances that are named for one service. */
+export const PUBLISHED_HELD_MAX = 16;
+
+/** The instances of one service with which a file was last written and reloaded. fleet/rendered.ts interprets it. */
+export interface AppliedList {
+  /** The digest of the records in each layout that the template reads. Empty if no list has been applied yet. */
+  readonly address?: string | undefined;
+  readonly json?: string | undefined;
+  /** The IDs of held instances, which the digests do not cover. */
+  readonly held?: readonly string[] | undefined;
+  readonly heldTruncated?: true | undefined;
+}
 
 /** The value of one key, as JSON. Times are in ISO 8601. Fields that are undefined are left out. */
 export interface PublishedTemplate {
@@ -32,6 +48,12 @@ export interface PublishedTemplate {
    * told. Left out until the first render, and if a path may have been made of a secret.
    */
   readonly reads?: readonly string[] | undefined;
+  /** The services that the template uses, by name. Left out until the first render, and before version 0.3.0. */
+  readonly services?: Readonly<Record<string, AppliedList>> | undefined;
+  /** Set if the template lists all services. Stands for those that had no instances. */
+  readonly otherServices?: AppliedList | undefined;
+  /** Set if `services` has only those that changed most recently. */
+  readonly servicesTruncated?: true | undefined;
   /** `waiting`: the first render, a check or the reload is not done yet. */
   readonly state: 'ok' | 'waiting' | 'failed';
   /** Revision of the store at which the output last changed. */
@@ -89,16 +111,24 @@ const TEXTS = [
   'current',
 ] satisfies (keyof PublishedTemplate)[];
 
+const isAppliedList = (value: unknown): boolean =>
+  isObject(value) &&
+  [value.address, value.json].every(isOptionalString) &&
+  isStringList(value.held === undefined ? [] : value.held);
+
 /** Returns undefined if `text` is no such record. */
 export function readPublished(text: string): PublishedTemplate | undefined {
   const fields = objectOf(text);
   const { state, onDisk, prefixes, reads = [], reloads, revision = 0, runs = {}, refuses = {} } = fields;
+  const { services = {}, otherServices = {} } = fields;
   const isValid =
     STATES.includes(state) &&
     ON_DISK.includes(onDisk) &&
     [prefixes, reads].every(isStringList) &&
     [reloads, revision].every((value) => typeof value === 'number') &&
     TEXTS.every((name) => isOptionalString(fields[name])) &&
+    isRecordOf(services, isAppliedList) &&
+    isAppliedList(otherServices) &&
     parseReleaseReport(runs, refuses) !== undefined;
   return isValid ? (fields as unknown as PublishedTemplate) : undefined;
 }

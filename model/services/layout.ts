@@ -12,6 +12,7 @@ import {
 
 export const DEFAULT_PREFIXES = { address: '/services', json: '/catalog' } as const;
 export type InstanceLayout = keyof typeof DEFAULT_PREFIXES;
+export const INSTANCE_LAYOUTS: readonly InstanceLayout[] = ['address', 'json'];
 
 export interface InstanceRecord {
   readonly layout: InstanceLayout;

@@ -1,0 +1,60 @@
+/** Whether a rendered file uses a service, and whether it is live with the store's current list of instances. */
+import { type AppliedList, PUBLISHED_SERVICES_MAX, type PublishedTemplate } from '../renderer-report.ts';
+import { DEFAULT_PREFIXES, INSTANCE_LAYOUTS, type InstanceRecord } from '../services/layout.ts';
+import { digestInstances } from '../services/list-digest.ts';
+
+export type RenderedState =
+  | { readonly state: 'unused' | 'applied' }
+  | { readonly state: 'pending' | 'failed'; readonly reason: string };
+
+/**
+ * `records` are the service's valid records in both layouts, before they are merged. A held instance that is still in the
+ * file keeps it `pending`; with `removedIds`, only those instances do. The report does not say whether its renderer is alive.
+ */
+export function checkRendered(
+  report: PublishedTemplate,
+  service: string,
+  records: readonly InstanceRecord[],
+  removedIds?: readonly string[],
+): RenderedState {
+  const { services, otherServices, servicesTruncated } = report;
+  if (services === undefined) return checkUnreported(report, service);
+  const listed = Object.hasOwn(services, service) ? services[service] : undefined;
+  if (listed === undefined && servicesTruncated) {
+    return notApplied(report, `only the ${PUBLISHED_SERVICES_MAX} most recently changed services are reported`);
+  }
+  const applied = listed ?? otherServices;
+  if (applied === undefined) return { state: 'unused' };
+  if (!isSameList(applied, records)) return notApplied(report, 'the current instances have not been applied yet');
+  const { held = [], heldTruncated } = applied;
+  const remaining = held.filter((id) => removedIds?.includes(id) ?? true);
+  if (remaining.length === 0 && !heldTruncated) return { state: 'applied' };
+  const named = remaining.length === 0 ? '' : `: ${remaining.join(', ')}${heldTruncated ? ' and more' : ''}`;
+  return notApplied(report, `the file still lists held instances${named}`);
+}
+
+function isSameList(applied: AppliedList, records: readonly InstanceRecord[]): boolean {
+  return INSTANCE_LAYOUTS.every((layout) => {
+    const instances = records.filter((record) => record.layout === layout).map(({ instance }) => instance);
+    return applied[layout] === undefined || applied[layout] === digestInstances(instances);
+  });
+}
+
+function notApplied({ state, error }: PublishedTemplate, reason: string): RenderedState {
+  return state === 'failed' ? { state, reason: error ?? reason } : { state: 'pending', reason };
+}
+
+/** The template has not run yet, or the renderer is older than 0.3.0. */
+function checkUnreported(report: PublishedTemplate, service: string): RenderedState {
+  const { reads, prefixes, state, renderedAt } = report;
+  if (state === 'waiting' && renderedAt === undefined) return notApplied(report, 'the file has not been rendered yet');
+  const isRead = Object.values(DEFAULT_PREFIXES).some((root) => {
+    const directory = `${root}/${service}/`;
+    const overlaps = (path: string): boolean =>
+      path.startsWith(directory) || directory.startsWith(path.endsWith('/') ? path : `${path}/`);
+    return prefixes.some(overlaps) && (reads?.some(overlaps) ?? true);
+  });
+  if (!isRead) return { state: 'unused' };
+  const reason = 'the renderer does not report which instances it has applied; upgrade it to 0.3.0 or later';
+  return { state: 'failed', reason: report.error ?? reason };
+}
