@@ -142,6 +142,7 @@ const allowed: Record<string, readonly string[]> = {
   'server/api/security': ['server/api/threads', 'server/config', 'lib/flags', 'lib/host', 'core'],
   'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
+    'model/authors.ts',
     'lib/grpc/call',
     'server/api/schemas',
     'server/api/security',

@@ -6,10 +6,12 @@ const { UNKNOWN, USER, CLAIMED, LEASE } = AuthorKind.values;
 
 export function authorOf({ time_ms = 0, requester, signature }: InternalRequest): Author {
   const reason = signature?.reason ?? '';
-  if (requester !== undefined && requester.user !== '') return { time_ms, name: requester.user, kind: USER, reason };
+  const automated = signature?.automated ?? false;
+  if (requester !== undefined && requester.user !== '')
+    return { time_ms, name: requester.user, kind: USER, reason, automated };
   // Members change keys by themselves only when a lease expires.
-  if (requester?.internal === true) return { time_ms, name: '', kind: LEASE, reason };
+  if (requester?.internal === true) return { time_ms, name: '', kind: LEASE, reason, automated };
   const name = signature?.name ?? '';
   const kind = name === '' ? UNKNOWN : signature?.verified ? USER : CLAIMED;
-  return { time_ms, name, kind, reason };
+  return { time_ms, name, kind, reason, automated };
 }

@@ -72,13 +72,13 @@ export class AuthorBlock {
   }
 
   /** `several`: the revision has changed more than one key. */
-  add(revision: number, { time_ms, name, kind, reason }: Author, several: boolean): void {
+  add(revision: number, author: Author, several: boolean): void {
     const place = revision - this.#first;
     assert(place >= 0 && place < BLOCK_REVISIONS, 'a revision belongs to one block');
     this.#forgetFrom(place);
     this.#places.push(place);
-    this.#timesMs.push(time_ms);
-    this.#marks.push(2 * this.#note(name, kind, reason) + (several ? 1 : 0));
+    this.#timesMs.push(author.time_ms);
+    this.#marks.push(2 * this.#note(author) + (several ? 1 : 0));
     this.#left++;
     this.changed = true;
   }
@@ -159,12 +159,12 @@ export class AuthorBlock {
   }
 
   /** The place of the note in {@link #notes}. The last one is tried first. */
-  #note(name: string, kind: number, reason: string): number {
+  #note({ name, kind, reason, automated }: StoredNote): number {
     for (let i = this.#notes.length - 1; i >= 0; i--) {
       const note = this.#notes[i]!;
-      if (note.name === name && note.kind === kind && note.reason === reason) return i;
+      if (note.name === name && note.kind === kind && note.reason === reason && note.automated === automated) return i;
     }
-    return this.#notes.push({ name, kind, reason }) - 1;
+    return this.#notes.push({ name, kind, reason, automated }) - 1;
   }
 }
 

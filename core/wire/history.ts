@@ -7,6 +7,7 @@
  */
 import { EventType, ResponseHeader } from './messages.ts';
 import {
+  bool,
   counter,
   type Decoded,
   type EnumType,
@@ -50,6 +51,8 @@ export const Author = message('roster.Author', {
   kind: enumeration(3, AuthorKind),
   /** The reason given for the change; '' for none. */
   reason: string(4),
+  /** An agent or renderer made the change, under whichever login. Not recorded before 0.3.0. */
+  automated: bool(5),
 });
 export type Author = Decoded<typeof Author>;
 

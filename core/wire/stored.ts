@@ -243,6 +243,8 @@ export const Signature = message('roster.Signature', {
   /** The name is the common name of a verified certificate. */
   verified: bool(2),
   reason: string(3),
+  /** The client is an agent or renderer. */
+  automated: bool(4),
 });
 export type Signature = Decoded<typeof Signature>;
 
@@ -251,6 +253,7 @@ export const StoredNote = message('roster.StoredNote', {
   name: string(1),
   kind: enumeration(2, AuthorKind),
   reason: string(3),
+  automated: bool(4),
 });
 export type StoredNote = Decoded<typeof StoredNote>;
 

@@ -14,7 +14,7 @@ import { fromJson } from '../../core/wire/json.ts';
 import * as m from '../../core/wire/messages.ts';
 import type { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../lib/grpc/call/service.ts';
-import { isAgent } from '../../model/authors.ts';
+import { isUserChange } from '../../model/authors.ts';
 import { JsonSequence } from '../api/gateway/json-sequence.ts';
 import { HttpCall } from '../api/http/http-call.ts';
 import { TextBody } from '../api/http/text-body.ts';
@@ -55,8 +55,9 @@ export function mountLive(app: Hono, context: RpcContext, own: OwnRpcs, logins: 
 function changesByPeople({ machine }: RpcContext): Keeps {
   const isByPerson = ({ kv }: m.Event) => {
     const author = machine.store.authors.of(kv!.mod_revision);
-    if (author === undefined || author.name === '' || author.kind === AuthorKind.values.LEASE) return false;
-    return !isAgent(author.name);
+    if (author === undefined) return false;
+    const { name, kind, automated } = author;
+    return isUserChange(kv!.key, { name, automated, claimed: kind === AuthorKind.values.CLAIMED });
   };
   // Pages that watch the same keys share these lists.
   const known = new WeakMap<readonly m.Event[], readonly m.Event[]>();

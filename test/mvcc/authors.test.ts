@@ -81,7 +81,13 @@ class Run {
     if (!changed || !signed) return;
     const kind = by === '' ? AuthorKind.values.UNKNOWN : AuthorKind.values.CLAIMED;
     this.timeMs += revision % 3;
-    const author = { time_ms: this.timeMs, name: by, kind, reason: by === 'bob' ? 'why' : '' };
+    const author = {
+      time_ms: this.timeMs,
+      name: by,
+      kind,
+      reason: by === 'bob' ? 'why' : '',
+      automated: this.timeMs % 3 === 0 && by === 'bob',
+    };
     this.store.sign(author);
     this.authors.set(revision, author);
   }
@@ -130,7 +136,8 @@ describe('the authors of revisions', () => {
 
   it('are unknown when their row is damaged', () => {
     const block = new AuthorBlock(0);
-    for (let i = 0; i < 9; i++) block.add(i, { time_ms: i, name: 'ann', kind: 2, reason: '' }, i % 2 === 0);
+    for (let i = 0; i < 9; i++)
+      block.add(i, { time_ms: i, name: 'ann', kind: 2, reason: '', automated: false }, i % 2 === 0);
     const row = block.write();
     for (let i = 0; i < row.length; i++) {
       for (const byte of [0, 1, 0x7f, 0x80, 0xff]) {

@@ -45,14 +45,14 @@ describe('the author of a change', () => {
       key: 'a',
       revision: 2,
       create_revision: 2,
-      author: { time_ms: rig.ms, name: 'Zoë@büro', kind: CLAIMED, reason: 'höhere Grenze 😀' },
+      author: { time_ms: rig.ms, name: 'Zoë@büro', kind: CLAIMED, reason: 'höhere Grenze 😀', automated: false },
     });
   });
 
   it('is unknown without a name, but not the time', () => {
     rig.call(`${KV}/Put`, putRequest('a'));
     const { authors } = rig.ok<AuthorsResponse>(`${HISTORY}/Authors`, { changes: [{ key: 'a', revision: 0 }] });
-    expect(authors).toEqual([{ time_ms: rig.ms, name: '', kind: UNKNOWN, reason: '' }]);
+    expect(authors).toEqual([{ time_ms: rig.ms, name: '', kind: UNKNOWN, reason: '', automated: false }]);
   });
 
   it('is the same for all keys of a transaction', () => {
@@ -88,7 +88,13 @@ describe('the author of a change', () => {
     rig.node.propose({ cluster_version: { version: '3.7.0', release: '' } }, () => {});
     rig.settle();
     rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
-    expect(changes({ key: 'a' }).changes[0]!.author).toEqual({ time_ms: 0, name: '', kind: UNKNOWN, reason: '' });
+    expect(changes({ key: 'a' }).changes[0]!.author).toEqual({
+      time_ms: 0,
+      name: '',
+      kind: UNKNOWN,
+      reason: '',
+      automated: false,
+    });
   });
 
   it.each([
@@ -115,14 +121,30 @@ describe('what a client says about itself', () => {
 
   it('is less than its certificate', () => {
     const commonName = 'deploy';
-    expect(said(as('ann', 'why'), { commonName })).toEqual({ name: 'deploy', verified: true, reason: 'why' });
-    expect(said({}, { commonName })).toEqual({ name: 'deploy', verified: true, reason: '' });
+    expect(said(as('ann', 'why'), { commonName })).toEqual({
+      name: 'deploy',
+      verified: true,
+      reason: 'why',
+      automated: false,
+    });
+    expect(said({}, { commonName })).toEqual({ name: 'deploy', verified: true, reason: '', automated: false });
   });
 
   it('is only its reason after a login', () => {
     const admission = {} as Admission;
-    expect(said(as('ann', 'why'), { admission })).toEqual({ name: '', verified: false, reason: 'why' });
+    expect(said(as('ann', 'why'), { admission })).toEqual({
+      name: '',
+      verified: false,
+      reason: 'why',
+      automated: false,
+    });
     expect(said(as('ann'), { admission })).toBeUndefined();
+  });
+
+  it('still marks an agent as automated after a login or with a certificate', () => {
+    expect(said(as('registrator@app-1'), { admission: {} as Admission })).toMatchObject({ name: '', automated: true });
+    expect(said(as('confd@lb-1'), { commonName: 'fleet' })).toMatchObject({ name: 'fleet', automated: true });
+    expect(said(as('ann'), { commonName: 'registrator@corp' })).toMatchObject({ automated: false });
   });
 
   it('may be nothing', () => {

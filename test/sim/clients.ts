@@ -183,7 +183,12 @@ export class Client {
 
   #write(member: Member, operation: Operation, request: ProposedRequest, reply: Reply): void {
     for (let copy = 0; copy < (this.#host.bug.proposals ?? 1); copy++) {
-      const signature = { name: `client ${this.#number}`, verified: false, reason: `operation ${operation.id}` };
+      const signature = {
+        name: `client ${this.#number}`,
+        verified: false,
+        reason: `operation ${operation.id}`,
+        automated: false,
+      };
       const own = { ...request, ...(member.machine!.keepsAuthors && { signature }) };
       member.node!.propose(own, (result) => {
         const refusal = result instanceof RosterError ? result.code : '';

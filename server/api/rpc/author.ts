@@ -7,6 +7,7 @@ import { type ByteString, fromByteString, utf8Length, utf8ToText } from '../../.
 import { AUTHOR_BYTES_MAX, AUTHOR_HEADER, REASON_BYTES_MAX, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { Signature } from '../../../core/wire/stored.ts';
 import type { CallContext } from '../../../lib/grpc/call/service.ts';
+import { isAgentClient } from '../../../model/authors.ts';
 
 const ESCAPED_BYTE = /%([0-9A-Fa-f]{2})/g;
 const CONTROL = /[\p{Cc}\u2028\u2029]/u;
@@ -21,10 +22,13 @@ export function signatureOf(call: CallContext): Signature | RosterError | undefi
   if (name instanceof RosterError) return name;
   const reason = textOf(REASON_HEADER, sentReason, REASON_BYTES_MAX);
   if (reason instanceof RosterError) return reason;
-  if (call.admission !== undefined) return reason === '' ? undefined : { name: '', verified: false, reason };
+  const automated = isAgentClient(name);
+  if (call.admission !== undefined) {
+    return reason === '' && !automated ? undefined : { name: '', verified: false, reason, automated };
+  }
   const verified = commonName !== '';
   if (!verified && name === '' && reason === '') return undefined;
-  return { name: verified ? commonName : name, verified, reason };
+  return { name: verified ? commonName : name, verified, reason, automated };
 }
 
 /** `sent` has one character for each byte. */

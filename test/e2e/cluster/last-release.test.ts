@@ -85,7 +85,11 @@ describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
     apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });
     for (const [i, name] of ['a', 'a', 'b', 'a'].entries()) {
       const put = { ...defaults(PutRequest), key: name, value: new Uint8Array([i]) };
-      apply({ time_ms: 1_700_000_000_000 + i, put, signature: { name: `writer${i}`, verified: false, reason: 'why' } });
+      apply({
+        time_ms: 1_700_000_000_000 + i,
+        put,
+        signature: { name: `writer${i}`, verified: false, reason: 'why', automated: i % 2 === 0 },
+      });
     }
     machine.commit(() => {});
 
