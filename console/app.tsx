@@ -50,7 +50,9 @@ export function App(): JSX.Element {
       <Bar screen={screen} />
       <Notice />
       {needsName ? <Later load={async () => (await import('./name-question.tsx')).NameQuestion} /> : null}
-      <Current screen={screen} key={screen.name} />
+      <div data-screen={screen.name} key={screen.name}>
+        <Current screen={screen} />
+      </div>
       {help.value ? <Later load={async () => (await import('./help.tsx')).Help} /> : null}
     </>
   );

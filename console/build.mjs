@@ -1,7 +1,7 @@
 /** Builds the console to `dist/console`, with a compressed form beside each file. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { packagesFrom, toolsFolder } from '../packaging/bundling.mjs';
@@ -47,6 +47,22 @@ const chunks = [
   { name: chunkOf('fleet', 'screens/overview/overview.tsx'), priority: 1 },
 ];
 
+/**
+ * A screen's styles stay loaded after the user leaves it, so they apply only inside that screen's element (app.tsx).
+ * `:where` adds no specificity.
+ */
+const scopeScreenStyles = {
+  postcssPlugin: 'scope-screen-styles',
+  Once(sheet) {
+    const [directory, screen] = relative(root, sheet.source.input.file).split(sep);
+    if (directory !== 'screens') return;
+    sheet.walkRules((rule) => {
+      if (rule.parent.name === 'keyframes') return;
+      rule.selectors = rule.selectors.map((selector) => `:where([data-screen="${screen}"]) ${selector}`);
+    });
+  },
+};
+
 const inventory = new Inventory(fonts);
 const tools = toolsFolder();
 const vite = createRequire(join(tools, 'x.js')).resolve('vite/package.json');
@@ -57,6 +73,7 @@ await build({
   configFile: false,
   logLevel: 'warn',
   plugins: [packagesFrom(tools), inventory.plugin()],
+  css: { postcss: { plugins: [scopeScreenStyles] } },
   build: {
     rolldownOptions: {
       checks: { pluginTimings: false },

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -13,6 +13,19 @@ import { type Stage, startStage } from './stage.ts';
 
 const path = findPeer('chromium');
 const SCRIPT = '<img src=x onerror=alert(1)>';
+/** Adds the stylesheets that the page has not loaded by itself. */
+const LOAD_SHEETS = `(names) => Promise.all(names
+  .filter((name) => document.querySelector('link[href$="' + name + '"]') === null)
+  .map((name) => new Promise((onload) => document.head.append(
+    Object.assign(document.createElement('link'), { rel: 'stylesheet', href: 'assets/' + name, className: 'foreign', onload }),
+  ))))`;
+/** The selectors in those stylesheets that match an element, at any window size. Rules of the open screen may load later. */
+const FIND_FOREIGN_RULES = `[...document.querySelectorAll('link.foreign')]
+  .flatMap(({ sheet }) => [...sheet.cssRules])
+  .flatMap((rule) => (rule instanceof CSSMediaRule ? [...rule.cssRules] : rule))
+  .flatMap(({ selectorText }) => selectorText ?? [])
+  .filter((selector) => !selector.includes('[data-screen="' + document.querySelector('[data-screen]').dataset.screen))
+  .filter((selector) => document.querySelector(selector.replace(/::[\\w-]+|:(?:hover|focus-visible)/g, '')) !== null)`;
 
 describe.skipIf(path === undefined)('the console in Chromium', () => {
   let stage: Stage;
@@ -210,6 +223,25 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await dialog('Resume').click();
     await expect.poll(() => get(key)).toBe('10.0.0.7:8080');
     await row.getByRole('button', { name: 'Drain…' }).waitFor();
+  });
+
+  it.each([
+    ['overview', 'Recent activity'],
+    ['services/shop', 'upstream.conf'],
+    ['keys/%2Fservices%2Fshop%2Fhost1%3Ashop%3A8080', 'Used by'],
+    ['releases', 'release'],
+    ['files', 'upstream.conf'],
+    ['watch', 'Watch'],
+    ['leases', 'attached'],
+    ['access', 'Authentication'],
+    ['tools', 'Export'],
+  ])('shows %s the same way whichever stylesheets other screens have loaded', async (hash, text) => {
+    const { page: fresh } = await openTab(browser, url(hash), { reducedMotion: 'reduce' });
+    await fresh.getByRole('main').getByText(text).first().waitFor();
+    const sheets = readdirSync('dist/console/assets').filter((name) => name.endsWith('.css'));
+    await fresh.evaluate(`(${LOAD_SHEETS})(${JSON.stringify(sheets)})`);
+    expect(await fresh.evaluate(FIND_FOREIGN_RULES)).toEqual([]);
+    await fresh.context().close();
   });
 
   it('treats keys, values and names as text', async () => {

@@ -12,7 +12,7 @@ export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {
   return (
     <section class="part">
       <h2>{t('Used by')}</h2>
-      <ul class="uses slim">
+      <ul class="readers">
         {files.map((file) => (
           <li key={file.id}>
             <a href={address('files', file.id)} title={file.path}>
