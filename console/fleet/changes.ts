@@ -3,7 +3,7 @@
  * far more.
  */
 import { computed, signal } from '@preact/signals';
-import { isAgent } from '../../model/authors.ts';
+import { isUserChange } from '../../model/authors.ts';
 import { isReport } from '../../model/prefixes.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
@@ -33,6 +33,7 @@ interface WireAuthor {
   readonly name?: string;
   readonly kind?: string;
   readonly reason?: string;
+  readonly automated?: boolean;
 }
 
 interface WireChange {
@@ -65,12 +66,13 @@ export const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX
 
 /** Of what a publication writes beside the keys, people want to see the new release. */
 const isBookkeeping = (key: Bytes, isNew: boolean): boolean =>
-  isReport(key) || key.startsWith(CONFIGURATIONS_PREFIX) || (isRelease(key) && !isNew);
+  key.startsWith(CONFIGURATIONS_PREFIX) || (isRelease(key) && !isNew);
 
 function changeOf({ type, key: name64, revision: at, create_revision: created, author = {} }: WireChange): Change {
-  const { name = '', kind = 'UNKNOWN', reason = '', time_ms: ms = '0' } = author;
+  const { name = '', kind = 'UNKNOWN', reason = '', automated = false, time_ms: ms = '0' } = author;
   const key = atob(name64);
   const isNew = created === at;
+  const claimed = kind === 'CLAIMED';
   return {
     type: type === 'DELETE' ? 'delete' : 'put',
     key,
@@ -78,9 +80,9 @@ function changeOf({ type, key: name64, revision: at, create_revision: created, a
     created: isNew,
     time: Number(ms) === 0 ? undefined : Number(ms),
     author: name,
-    claimed: kind === 'CLAIMED',
+    claimed,
     reason,
-    byProgram: name === '' || kind === 'LEASE' || isAgent(name) || isBookkeeping(key, isNew),
+    byProgram: !isUserChange(key, { name, claimed, automated }) || isBookkeeping(key, isNew),
   };
 }
 
@@ -105,6 +107,22 @@ export async function readChanges(
     cursor,
   });
   return { changes: (answer.changes ?? []).map(changeOf), next: answer.next ?? '' };
+}
+
+/** All changes from revision `first` to `last`, without reports; undefined if there are too many to read. */
+export async function readChangesBetween(
+  prefix: Bytes,
+  first: number,
+  last: number,
+  isKey = false,
+): Promise<Change[] | undefined> {
+  // The cursor is the position of a change, and the page begins just before it.
+  const { changes: found, next } = await readChanges(
+    prefix,
+    { limit: PAGE, from: first, cursor: `${last + 1}.0` },
+    isKey,
+  );
+  return next === '' ? found.filter(({ key }) => !isReport(key)) : undefined;
 }
 
 /** The value before a change, and after it; undefined: there was none. */

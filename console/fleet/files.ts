@@ -1,7 +1,9 @@
 /** The files of all renderers that run with `--publish`. */
 import { computed } from '@preact/signals';
+import { readTime } from '../../model/fleet/instance-status.ts';
+import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import { pathOf, type Template, templates } from '../store/templates.ts';
-import { timeOf } from './instance.ts';
 import { prefixes } from './services.ts';
 
 export { followTemplates as followFiles, mirror as filesMirror } from '../store/templates.ts';
@@ -57,16 +59,23 @@ function fileOf(template: Template): RenderedFile {
       host,
       path: pathOf(template),
       state: state === undefined ? 'unreadable' : state === 'ok' && onDisk !== 'same' ? onDisk : state,
-      since: timeOf(failedAt),
-      writtenAt: timeOf(writtenAt),
-      reloadedAt: timeOf(reloadedAt),
+      since: readTime(failedAt),
+      writtenAt: readTime(writtenAt),
+      reloadedAt: readTime(reloadedAt),
       refused: error === undefined ? undefined : { step: error.slice(0, colon), message: error.slice(colon + 2) },
       program: Object.entries(PROGRAMS).find(([name]) => action.includes(name))?.[1],
-      keys: report?.reads ?? report?.prefixes ?? [],
+      keys: report === undefined ? [] : listKeys(report, report.reads),
     };
     made.set(template, file);
   }
   return file;
+}
+
+/** `keys`, or else the report's prefixes, plus the keys behind the template functions `service` and `services`. */
+export function listKeys(report: PublishedTemplate, keys = report.prefixes): string[] {
+  const { services = {}, otherServices, servicesTruncated } = report;
+  const names = otherServices || servicesTruncated ? [''] : Object.keys(services).map((name) => `${name}/`);
+  return [...keys, ...DEFAULT_ROOTS.flatMap((root) => names.map((name) => root + name))];
 }
 
 /** Whether the file reads `prefix` or any key below it. */

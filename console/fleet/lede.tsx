@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { address } from '../route.ts';
 import { mayChange } from '../store/session.ts';
 import { t } from '../text/text.ts';
+import { findCauseLater } from './cause-later.ts';
 import type { Phrase } from './phrase.ts';
 import { moreText, type Problem, personOf } from './problems.ts';
 import { UndoLater } from './undo-later.tsx';
@@ -38,7 +39,10 @@ export interface LedeProps {
 const OTHERS_MAX = 3;
 
 export function Lede({ problem, others = [], isOpen, children }: LedeProps): JSX.Element {
-  const { sentence, why, link, undo, kind, subject } = problem;
+  const { why, link, kind, subject } = problem;
+  const cause = findCauseLater(problem);
+  const undo = cause?.canUndo === true ? cause.change : undefined;
+  const sentence = problem.sentence.toSpliced(-1, 0, ...(cause?.clause ?? []));
   const [asked, ask] = useState(false);
   const opens = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
   return (

@@ -1,18 +1,13 @@
-/**
- * Everything that is wrong at present, in sentences for people: the worst first. A change by a person is named only if the
- * service says that it reads the changed key, as a fact in time and never as the cause.
- */
+/** All current problems as sentences, the most serious first. */
 import { computed } from '@preact/signals';
-import { type Bytes, fromText, toText } from '../store/bytes.ts';
+import { type Bytes, fromText } from '../store/bytes.ts';
 import type { Cluster, Member } from '../store/cluster.ts';
 import { shared } from '../store/shared.ts';
 import { count, t } from '../text/text.ts';
-import { type Change, changesByPeople, followChanges } from './changes.ts';
-import { type Difference, differenceOf } from './differences.ts';
+import { followChanges } from './changes.ts';
 import { files, followFiles, nameOf, type RenderedFile } from './files.ts';
 import { cluster, followMembers } from './members.ts';
-import { moment, type Phrase, phrase, plain, span, type Values } from './phrase.ts';
-import { keysRead } from './records.ts';
+import { moment, type Phrase, phrase, plain, type Values } from './phrase.ts';
 import { describeError, findingOf, refusalOf } from './said.ts';
 import { followServices, isFlapping, type Service, services } from './services.ts';
 
@@ -28,40 +23,25 @@ export interface Problem {
   readonly since: number | undefined;
   /** For the tab: `geo-lookup is down`. */
   readonly title: string;
-  /** With the time, and the last change before. */
+  /** With the time. The last piece is the period. */
   readonly sentence: Phrase;
   /** What the check or the program says; '' if that is not known. */
   readonly why: string;
   /** Arguments of `address`: the screen, and what it opens. */
   readonly link: readonly [screen: string, chosen?: Bytes];
-  /** The last change by a person before it, to a key that the service reads. */
-  readonly cause: Change | undefined;
-  /** The same, if nobody has changed the key since: taking it back helps. */
-  readonly undo: Change | undefined;
 }
 
 export interface Facts {
   readonly cluster: Pick<Cluster, 'members' | 'alarms' | 'quorum'> | undefined;
   readonly services: readonly Service[];
   readonly files: readonly RenderedFile[];
-  /** By service. */
-  readonly keysRead: ReadonlyMap<string, readonly string[]>;
-  /** Of people, newest first. */
-  readonly changes: readonly Change[];
-  readonly differenceOf: (change: Change) => Difference | undefined;
 }
-
-/** A change that was made longer than this before a fault is not named. */
-const BEFORE_MAX_MS = 15 * 60_000;
 
 export const problems = computed(() =>
   problemsOf({
     cluster: cluster.value,
     services: services.value,
     files: files.value,
-    keysRead: keysRead.value,
-    changes: changesByPeople.value,
-    differenceOf,
   }),
 );
 
@@ -78,7 +58,7 @@ const KINDS: readonly Kind[] = ['store', 'service', 'file'];
 export function problemsOf(facts: Facts): Problem[] {
   const found = [
     ...storeProblems(facts),
-    ...facts.services.flatMap((service) => serviceProblem(service, facts) ?? []),
+    ...facts.services.flatMap((service) => serviceProblem(service) ?? []),
     ...facts.files.flatMap((file) => fileProblem(file) ?? []),
   ];
   const rank = ({ level, kind }: Problem) => (level === 'bad' ? 0 : KINDS.length) + KINDS.indexOf(kind);
@@ -98,7 +78,7 @@ const ended = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked
 
 function storeProblems({ cluster: found }: Facts): Problem[] {
   if (found === undefined) return [];
-  const common = { kind: 'store', link: ['overview', 'store'], cause: undefined, undo: undefined } as const;
+  const common = { kind: 'store', link: ['overview', 'store'] } as const;
   const { accepts, voters, answering, needed, since: stuckSince } = found.quorum;
   if (!accepts) {
     const since = stuckSince ?? undefined;
@@ -152,14 +132,12 @@ function startText(silent: readonly Member[], n: number): string {
   return t('Start {n} of these members to restore quorum: {names}.', { n, names: names.join(', ') });
 }
 
-function serviceProblem(service: Service, facts: Facts): Problem | undefined {
+function serviceProblem(service: Service): Problem | undefined {
   const { name, instances, goneAt } = service;
   const common = {
     kind: 'service',
     subject: name,
     link: ['services', fromText(name)],
-    cause: undefined,
-    undo: undefined,
   } as const;
   if (instances.length === 0) {
     const { title, sentence } = told(
@@ -183,19 +161,7 @@ function serviceProblem(service: Service, facts: Facts): Problem | undefined {
   const isDown = !instances.some(({ state }) => state === 'up');
   const values = { name, n: failing.length, all: instances.length };
   const { title, sentence } = told(...serviceTexts(isDown, failing.length), values, since);
-  const change = since === undefined ? undefined : lastBefore(since, facts.keysRead.get(name) ?? [], facts.changes);
-  const tail = change === undefined ? [] : changeTail(change, since!, name, facts.differenceOf(change));
-  const isNewest = change !== undefined && facts.changes.find(({ key }) => key === change.key) === change;
-  return {
-    ...common,
-    level: isDown ? 'bad' : 'warn',
-    since,
-    title,
-    sentence: ended([...sentence, ...tail]),
-    why: whyOf(service),
-    cause: change,
-    undo: isNewest ? change : undefined,
-  };
+  return { ...common, level: isDown ? 'bad' : 'warn', since, title, sentence: ended(sentence), why: whyOf(service) };
 }
 
 function serviceTexts(isDown: boolean, failing: number): [plain: string, withTime: string] {
@@ -223,35 +189,13 @@ export function whyOf({ instances }: Service): string {
   return [...said].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
 }
 
-/** The last change by a person to a key that the service reads. */
-function lastBefore(since: number, keys: readonly string[], changes: readonly Change[]): Change | undefined {
-  const isRead = (key: string) => keys.some((each) => key === each || (each.endsWith('/') && key.startsWith(each)));
-  return changes.find(
-    ({ key, time }) =>
-      time !== undefined && time <= since && since - time <= BEFORE_MAX_MS && isRead(toText(key) ?? ''),
-  );
-}
-
-function changeTail({ key, author, time }: Change, since: number, name: string, difference?: Difference): Phrase {
-  const text = toText(key) ?? '';
-  const values = { gap: span(since - time!), who: personOf(author), key: text.slice(text.lastIndexOf('/') + 1) };
-  if (difference?.kind !== 'setting' || difference.name === '') {
-    return phrase(t(', {gap} after {who} changed {key}'), values);
-  }
-  const what = { ...values, what: difference.name };
-  // In a folder of its own name, a setting is one of the service.
-  return text.split('/').includes(name)
-    ? phrase(t(', {gap} after {who} changed its {what}'), what)
-    : phrase(t(', {gap} after {who} changed {what} in {key}'), what);
-}
-
 /** The name without the machine that the person used. */
 export const personOf = (author: string): string => author.replace(/(?<=.)@.*$/, '');
 
 function fileProblem(file: RenderedFile): Problem | undefined {
   const { host, path, state, since, refused, writtenAt } = file;
   if (state === 'ok' || state === 'waiting') return undefined;
-  const common = { kind: 'file', subject: path, link: ['files', file.id], cause: undefined, undo: undefined } as const;
+  const common = { kind: 'file', subject: path, link: ['files', file.id] } as const;
   const values = { file: nameOf(file), host };
   if (state !== 'failed') {
     const text = {

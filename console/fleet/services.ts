@@ -48,7 +48,7 @@ export function setPrefixes(text: string): void {
   prefixes.value = next;
 }
 
-const roots = computed(() => prefixes.value.map((prefix) => fromText(`${prefix.replace(/\/+$/, '')}/`)));
+export const roots = computed(() => prefixes.value.map((prefix) => fromText(`${prefix.replace(/\/+$/, '')}/`)));
 
 /** Follows the services until the returned function is called. */
 export const followServices = shared(() => {

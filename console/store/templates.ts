@@ -14,6 +14,7 @@ export interface Template {
   readonly node: string;
   readonly resource: string;
   readonly value: Bytes;
+  readonly modRevision: number;
   /** Undefined: the value is not the report of a renderer. */
   readonly report: PublishedTemplate | undefined;
 }
@@ -56,10 +57,10 @@ const parsed = new WeakMap<Pair, Template>();
 function templateOf(pair: Pair): Template {
   const known = parsed.get(pair);
   if (known !== undefined) return known;
-  const { key, value } = pair;
+  const { key, value, modRevision } = pair;
   const id = key.slice(ROOT.length);
   const [node = '', resource = ''] = id.split('/').map(decoded);
-  const template = { id, key, node, resource, value, report: readPublished(toText(value) ?? '') };
+  const template = { id, key, node, resource, value, modRevision, report: readPublished(toText(value) ?? '') };
   parsed.set(pair, template);
   return template;
 }

@@ -4,8 +4,8 @@ import { beforeEach, expect, it } from 'vitest';
 
 /** Modules for a browser, whose types the tests do not have. */
 const load = (name: string) => import(`../../console/fleet/${name}.ts`);
-const [{ add }, { cluster }, { plain }, { problems }, { failures, reads }, { mirror: registered, services }, files] =
-  await Promise.all(['changes', 'members', 'phrase', 'problems', 'records', 'services', 'files'].map(load));
+const [{ cluster }, { plain }, { problems }, { failures, reads }, { mirror: registered, services }, files] =
+  await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(load));
 const templates = files.filesMirror;
 
 interface Problem {
@@ -58,18 +58,6 @@ const membersAre = (...members: readonly ReturnType<typeof member>[]) => {
     samples: [],
   };
 };
-const changed = (fields: object) => ({
-  type: 'put',
-  key: '/config/geo/listen.json',
-  revision: 9,
-  created: false,
-  time: Date.parse(SINCE) - 6000,
-  author: 'tomas@laptop',
-  claimed: true,
-  reason: '',
-  byProgram: false,
-  ...fields,
-});
 const sentences = () => problems.value.map(({ sentence }: Problem) => plain(sentence));
 
 beforeEach(() => {
@@ -100,20 +88,6 @@ it('knows a failing instance that has no other key than the record of its agent'
 it('counts the failing instances of a service that still works', () => {
   store(registered, { '/catalog/geo/a': instance({ state: 'failing' }), '/catalog/geo/b': instance({ port: 81 }) });
   expect(problems.value).toMatchObject([{ level: 'warn', title: '1 of 2 geo instances is unhealthy' }]);
-});
-
-it('names the last change by a person only if the service reads the key', () => {
-  store(registered, { '/catalog/geo/h1:geo:80': instance({ state: 'failing' }) });
-  store(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
-  add([changed({}), changed({ key: '/config/geo/other', revision: 10, time: Date.parse(SINCE) - 1000 })]);
-  expect(sentences()[0]).not.toContain('tomas');
-  store(reads, { '/_roster/reads/geo/h1': { host: 'host-1', keys: ['/config/geo/listen.json'] } });
-  expect(sentences()[0]).toMatch(/, 6 seconds after tomas changed listen.json\.$/);
-  expect(problems.value[0].undo).toMatchObject({ revision: 9 });
-  // A change after the fault is none before it, but it cannot be undone past a later one.
-  add([changed({ revision: 11, time: Date.parse(SINCE) + 1000 })]);
-  expect(sentences()[0]).toContain('6 seconds after tomas');
-  expect(problems.value[0].undo).toBeUndefined();
 });
 
 it('puts the store first, then services, then files, and what still works last', () => {

@@ -15,7 +15,7 @@ import { address } from '../../route.ts';
 import { type Bytes, fromText, shown, toText } from '../../store/bytes.ts';
 import { readCommands } from '../../store/commands.ts';
 import { count, number, t } from '../../text/text.ts';
-import { FileTrail, serviceBefore } from './file-trail.tsx';
+import { FileTrail, findServiceProblem } from './file-trail.tsx';
 
 export function FilePane({ id, file }: { id: Bytes; file: RenderedFile | undefined }): JSX.Element {
   return (
@@ -45,13 +45,13 @@ function Gone({ id }: { id: Bytes }): JSX.Element {
 function Opened({ file }: { file: RenderedFile }): JSX.Element {
   const { report, value, refused } = file;
   const problem = problems.value.find(({ kind, link }) => kind === 'file' && link[1] === file.id);
-  const service = serviceBefore(file);
+  const service = findServiceProblem(file);
   return (
     <>
       {problem === undefined ? (
         <Well file={file} />
       ) : (
-        <Lede problem={{ ...problem, undo: service?.undo }} isOpen>
+        <Lede problem={problem} isOpen>
           {service === undefined ? null : (
             <a class="btn" href={address(...service.link)}>
               {t('View {name}', { name: service.subject })}
@@ -59,7 +59,7 @@ function Opened({ file }: { file: RenderedFile }): JSX.Element {
           )}
         </Lede>
       )}
-      <FileTrail file={file} />
+      {problem === undefined ? null : <FileTrail file={file} problem={problem} />}
       {refused === undefined ? null : (
         <pre class="words mono">
           <span class="soft">{refused.step}</span>

@@ -7,9 +7,7 @@ import { followFleet, problems, wellText } from '../../fleet/problems.ts';
 import { Wrong } from '../../parts/wrong.tsx';
 import { route } from '../../route.ts';
 import { t } from '../../text/text.ts';
-import { Road } from './road.tsx';
 import './overview.css';
-import './road.css';
 
 /** Pages below the overview, which few visits need. */
 const PAGES: Readonly<Record<string, () => Promise<{ Page: ComponentType }>>> = {
@@ -36,11 +34,11 @@ function useLater<T>(load: () => Promise<T>): T | undefined {
   return loaded;
 }
 
-const loadPeople = () => import('./deferred.ts');
+const loadDeferred = () => import('./deferred.ts');
 
 function Overview(): JSX.Element {
   const [worst, ...others] = problems.value;
-  const People = useLater(loadPeople)?.People;
+  const deferred = useLater(loadDeferred);
   if (cluster.value === undefined) {
     return (
       <main id="main">
@@ -53,8 +51,12 @@ function Overview(): JSX.Element {
   return (
     <main id="main" class={worst === undefined ? 'over' : `over ${worst.level}-${worst.kind}`}>
       {worst === undefined ? <Well /> : <Lede problem={worst} others={others} />}
-      <Road />
-      {People === undefined ? null : <People />}
+      {deferred === undefined ? null : (
+        <>
+          <deferred.Road />
+          <deferred.People />
+        </>
+      )}
     </main>
   );
 }

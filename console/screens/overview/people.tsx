@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { findCause } from '../../fleet/causes.ts';
 import { type Change, changesByPeople, changesState, isRelease } from '../../fleet/changes.ts';
 import { type Difference, differenceOf } from '../../fleet/differences.ts';
 import { quorum } from '../../fleet/members.ts';
@@ -93,7 +94,9 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
   const { author, time, reason, claimed } = change;
   // Of several changes of a key, the files have the last one.
   const way = canUndo ? wayOf(change) : undefined;
-  const after = problems.value.find(({ cause }) => cause === change);
+  const after = problems.value.find(
+    (problem) => problem.kind === 'service' && findCause(problem)?.change.revision === change.revision,
+  );
   const person = personOf(author);
   return (
     <li>

@@ -6,13 +6,15 @@ import { cluster, quorum } from '../../fleet/members.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { type Service, services } from '../../fleet/services.ts';
-import { Later } from '../../parts/later.tsx';
 import { address } from '../../route.ts';
 import { count, number, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
 import { type Layout, layoutOf } from './layout.ts';
+import { Legend } from './legend.tsx';
+import { Marks } from './marks.tsx';
 import { Spine } from './spine.tsx';
 import { Wires } from './wires.tsx';
+import './road.css';
 
 export function Road(): JSX.Element {
   const all = services.value;
@@ -22,7 +24,7 @@ export function Road(): JSX.Element {
     <div class={isStuck ? 'road stuck' : 'road'}>
       <section aria-labelledby="road-services">
         <ServiceHeads all={all} since={isStuck ? quorum.value?.since : undefined} />
-        <Later load={async () => (await import('./deferred.ts')).Marks} />
+        <Marks />
         {all.length === 0 ? <NoServices /> : <Wires layout={layout} />}
       </section>
       <section class="store" aria-labelledby="road-store">
@@ -35,7 +37,7 @@ export function Road(): JSX.Element {
         <FileHeads layout={layout} />
         <Hosts layout={layout} />
       </section>
-      <Later load={async () => (await import('./deferred.ts')).Legend} />
+      <Legend />
     </div>
   );
 }

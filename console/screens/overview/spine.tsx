@@ -1,8 +1,9 @@
 /**
  * The store between services and files: one upright line for each member, which all wires cross. A fault has a thread of
- * its own from the service to the files that use it and have failed since.
+ * its own from the service to the files that it made fail.
  */
 import type { JSX } from 'preact';
+import { findFailedService } from '../../fleet/causes.ts';
 import { readsService } from '../../fleet/files.ts';
 import { cluster, type Member } from '../../fleet/members.ts';
 import { clock } from '../../fleet/phrase.ts';
@@ -20,8 +21,6 @@ const NAMES = 62;
 const CORNER = 5;
 /** Wires of services without names. */
 const THIN = 3;
-/** Reports of a file can be this much earlier than that of the service, because each agent has its own clock. */
-const CLOCKS_MS = 5000;
 
 /** `isStuck`: the store takes the room, and no wire reaches it. */
 export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean }): JSX.Element {
@@ -70,14 +69,10 @@ function Threads({ layout, width }: { layout: Layout; width: number }): JSX.Elem
   const center = Math.floor(width / 2) + 1;
   const broken = rows.filter(({ problem }) => problem !== undefined);
   const failed = files.filter(({ problem }) => problem !== undefined);
+  const causes = new Map(failed.map(({ file }) => [file, findFailedService(file)]));
   const known = new Set<FileRow>();
   const bad = broken.map(({ service, problem, wire }) => {
-    const own = failed.filter(
-      ({ file }) =>
-        file.state === 'failed' &&
-        readsService(file, service.name) &&
-        (file.since ?? 0) >= (problem!.since ?? 0) - CLOCKS_MS,
-    );
+    const own = failed.filter(({ file }) => causes.get(file)?.name === service.name);
     for (const each of own) known.add(each);
     const d =
       own.length === 0 ? `M0 ${wire}H${center}` : own.map((each) => thread(wire, each.wire, center, width)).join('');

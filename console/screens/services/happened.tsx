@@ -9,6 +9,7 @@ import { address } from '../../route.ts';
 import { shown, toText } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import type { Decided, Past } from './past.ts';
+import type { FailureChange } from './recoveries.ts';
 
 interface Event {
   readonly id: string;
@@ -49,24 +50,36 @@ export function Happened({ name, past }: { name: string; past: Past }): JSX.Elem
 
 const quoted = (reason: string): string => (reason === '' ? '' : t('“{reason}”', { reason }));
 
-/** When instances began to fail, and when they passed again. */
+const TRANSITIONS = {
+  failed: (n: number) => count(n, '{n} instance became unhealthy', '{n} instances became unhealthy'),
+  recovered: (n: number) => count(n, '{n} instance recovered', '{n} instances recovered'),
+  unreported: (n: number) =>
+    count(n, '{n} unhealthy instance stopped reporting', '{n} unhealthy instances stopped reporting'),
+};
+type Transition = keyof typeof TRANSITIONS;
+
+function classify({ type, created, recovered }: FailureChange): Transition | undefined {
+  if (type === 'put') return created ? 'failed' : undefined;
+  if (recovered === undefined) return undefined;
+  return recovered ? 'recovered' : 'unreported';
+}
+
 function states(name: string, { failures }: Past): Event[] {
-  const groups: { isBad: boolean; times: number[]; revision: number }[] = [];
-  for (const { type, created, time, revision } of failures) {
-    if (time === undefined || (type === 'put' && !created)) continue;
-    const isBad = type === 'put';
+  const groups: { kind: Transition; times: number[]; revision: number }[] = [];
+  for (const change of failures) {
+    const { time, revision } = change;
+    const kind = classify(change);
+    if (time === undefined || kind === undefined) continue;
     const last = groups.at(-1);
-    if (last?.isBad === isBad && last.times.at(-1)! - time <= TOGETHER_MS) last.times.push(time);
-    else groups.push({ isBad, times: [time], revision });
+    if (last?.kind === kind && last.times.at(-1)! - time <= TOGETHER_MS) last.times.push(time);
+    else groups.push({ kind, times: [time], revision });
   }
-  return groups.map(({ isBad, times, revision }) => {
+  return groups.map(({ kind, times, revision }) => {
     const [last, first] = [times[0]!, times.at(-1)!];
-    const n = times.length;
-    const failed = count(n, '{n} instance became unhealthy', '{n} instances became unhealthy');
-    const text = isBad ? failed : count(n, '{n} instance recovered', '{n} instances recovered');
+    const text = TRANSITIONS[kind](times.length);
     const isLong = last - first >= 1000;
     const what = isLong ? t('{what} within {time}', { what: text, time: span(last - first) }) : text;
-    return { id: `state ${revision}`, time: first, who: name, what, isBad };
+    return { id: `${kind} ${revision}`, time: first, who: name, what, isBad: kind === 'failed' };
   });
 }
 

@@ -9,6 +9,7 @@ import { type Change, changesByPeople, readChanges, valuesOf } from '../../fleet
 import { prefixes, type Service } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { readEffectiveOverride } from '../../store/overrides.ts';
+import { type FailureChange, markRecoveries } from './recoveries.ts';
 
 /** A decision of an operator, with what applied before and afterwards. */
 export interface Decided {
@@ -21,8 +22,8 @@ export interface Decided {
 export interface Past {
   /** Changes of the keys with which the instances are registered. All lists begin with the newest. */
   readonly registered: readonly Change[];
-  /** A record begins when an instance fails, and ends when it passes. */
-  readonly failures: readonly Change[];
+  /** A record begins when an instance fails, and ends when it passes or its agent stops. */
+  readonly failures: readonly FailureChange[];
   readonly decided: readonly Decided[];
   /** The last change of each key that the service reads. */
   readonly reads: readonly Change[];
@@ -74,7 +75,7 @@ async function readPast(name: string, keys: readonly string[]): Promise<Past> {
   for (const change of newestFirst(reads)) if (!last.has(change.key)) last.set(change.key, change);
   return {
     registered: newestFirst(registered),
-    failures: failures.changes,
+    failures: await markRecoveries(name, failures.changes, newestFirst(registered)),
     decided: decided.filter((each) => each !== undefined),
     reads: [...last.values()].filter(({ type }) => type === 'put'),
     readsMore: reads.some(({ next }) => next !== '') || keys.length > PREFIXES_MAX,

@@ -1,7 +1,7 @@
 /** How an instance did in the last minutes, as spans of time to draw. */
 import type { Instance } from '../../fleet/instance.ts';
-import { type Bytes, toText } from '../../store/bytes.ts';
 import type { Past } from './past.ts';
+import { idOf } from './recoveries.ts';
 
 export interface Span {
   readonly kind: 'ok' | 'bad' | 'off';
@@ -15,8 +15,6 @@ export interface Course {
   /** Since when it has its present state; undefined if the history does not reach back so far. */
   readonly since: number | undefined;
 }
-
-const idOf = (key: Bytes) => (toText(key) ?? '').slice((toText(key) ?? '').lastIndexOf('/') + 1);
 
 export function courseOf({ id, state, since }: Instance, past: Past, from: number, now: number): Course {
   if (state === 'invalid') return { spans: [], since: undefined };
@@ -38,16 +36,21 @@ export function courseOf({ id, state, since }: Instance, past: Past, from: numbe
 }
 
 /** When it failed, the latest time first. */
-function failuresOf(id: string, { failures }: Past, now: number): Span[] {
+function failuresOf(id: string, { failures, registered }: Past, now: number): Span[] {
   const spans: Span[] = [];
   let end = now;
-  for (const { key, type, created, time } of failures) {
+  for (const { key, type, created, time, recovered } of failures) {
     if (idOf(key) !== id || time === undefined) continue;
-    if (type === 'delete') end = time;
-    else if (created) spans.push({ kind: 'bad', from: time, to: end });
+    if (type === 'delete') {
+      // The failure lasts until the instance is seen healthy, also across a restart of its agent.
+      end = recovered === false ? (spans.at(-1)?.from ?? nextRegistration(id, registered, time) ?? now) : time;
+    } else if (created) spans.push({ kind: 'bad', from: time, to: end });
   }
   return spans;
 }
+
+const nextRegistration = (id: string, registered: Past['registered'], after: number): number | undefined =>
+  registered.findLast(({ key, type, time = 0 }) => type === 'put' && time > after && idOf(key) === id)?.time;
 
 /** When it was registered; undefined if it was before the history that the store has. */
 function beginningOf(id: string, { registered }: Past): number | undefined {

@@ -88,7 +88,6 @@ export const keys: Readonly<Record<string, string>> = {
   '{hosts}: {reason}': '{hosts}：{reason}',
   '{programs} reloaded': '{programs} 已重新加载',
   '{name} is healthy': '{name} 健康',
-  '{name} is not fully healthy': '{name} 未完全健康',
   'trailing newline': '以换行结尾',
   'no trailing newline': '结尾没有换行',
   'The value is saved only if the key has not changed since {time}.': '仅当此键自 {time} 以来未被修改时才会保存。',

@@ -88,4 +88,5 @@ export const services: Readonly<Record<string, string>> = {
   'Set weight on {place} to {weight}': '将 {place} 的权重设为 {weight}',
   'Reset weight on {place}': '重置了 {place} 的权重',
   Unknown: '未知',
+  '{n} unhealthy instances stopped reporting': '{n} 个不健康的实例已停止上报',
 };

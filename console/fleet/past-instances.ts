@@ -1,0 +1,25 @@
+/** Reads a service as it was at an earlier revision. */
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { readInstance } from '../../model/services/layout.ts';
+import { fromText, toLossyText } from '../store/bytes.ts';
+import { type Pair, readKey, readPrefix } from '../store/keys.ts';
+import { roots } from './services.ts';
+
+/** The keys of the instances that received traffic at `revision`; with `id`, only of that instance. */
+export async function readHealthyAt(name: string, revision: number, id?: string): Promise<Pair[]> {
+  const pages = await Promise.all(
+    roots.peek().map(async (root) => {
+      const key = root + fromText(`${name}/${id ?? ''}`);
+      const pairs =
+        id === undefined
+          ? (await readPrefix(key, { revision: String(revision) })).pairs
+          : [(await readKey(key, revision)).pair ?? []].flat();
+      return pairs.filter((pair) => {
+        const record = readInstance(toLossyText(pair.key.slice(root.length)), toLossyText(pair.value));
+        return !(record instanceof InvalidRecord) && isUsable(record.instance);
+      });
+    }),
+  );
+  return pages.flat();
+}

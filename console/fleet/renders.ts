@@ -1,0 +1,120 @@
+/**
+ * Connects changes to renders by revision. A change caused a render only if it is the sole change to the file's keys between
+ * two consecutive outputs, as the history of the renderer's report shows them. Time can only rule a change out.
+ */
+import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
+import { type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
+import { createLookup } from '../parts/lookup.ts';
+import { fromText, toLossyText } from '../store/bytes.ts';
+import { readKey } from '../store/keys.ts';
+import { type Change, readChanges, readChangesBetween } from './changes.ts';
+import { listKeys, type RenderedFile, readsBelow } from './files.ts';
+
+export interface Render {
+  readonly report: PublishedTemplate;
+  /** The file was up to date before this render. */
+  readonly followsSuccess: boolean;
+  /** All changes to the file's keys since its previous output, newest first. Never empty. */
+  readonly inputs: readonly Change[];
+}
+
+/** Reports of one file that are listed, and those that are read to find the next result. */
+const REPORTS_MAX = 500;
+const READS_MAX = 8;
+/** With more keys than this, the file's prefixes are searched instead. */
+const KEYS_MAX = 10;
+/** A render that is reported later than this after its last input had another cause, such as an edited template. */
+export const RENDER_DELAY_MS_MAX = 60_000;
+
+/** A number: there is no result yet, as of the report with that revision. */
+type Search = Render | number | undefined;
+
+const lookup = createLookup<Search>();
+
+/** The first render of `file` that included `revision`; undefined while loading, and if the history does not show one. */
+export function findRenderAfter(file: RenderedFile, revision: number): Render | undefined {
+  const { key, modRevision, state, report } = file;
+  if (modRevision <= revision || (state !== 'failed' && (report?.revision ?? 0) < revision)) return undefined;
+  // A result is final, so later reports cause no further requests.
+  let found: Search = revision;
+  while (typeof found === 'number' && found < modRevision) {
+    found = lookup(`${revision} ${found} ${key}`, () => readRenderAfter(file, revision));
+  }
+  return typeof found === 'number' ? undefined : found;
+}
+
+/** The render with which the current failure of `file` began. */
+export function findFailedRender(file: RenderedFile): Render | undefined {
+  if (file.state !== 'failed') return undefined;
+  const found = lookup(`failed ${file.since} ${file.key}`, () => readFailedRender(file));
+  return typeof found === 'number' ? undefined : found;
+}
+
+async function readRenderAfter(file: RenderedFile, revision: number): Promise<Search> {
+  const { changes, next } = await readChanges(file.key, { limit: REPORTS_MAX, from: revision + 1 }, true);
+  if (next !== '') return undefined;
+  let before = await readReport(file, revision);
+  for (const update of changes.toReversed().slice(0, READS_MAX)) {
+    const after = await readReport(file, update.revision);
+    // A restarted renderer has a new lease, and may have a new template.
+    if (before === undefined || after?.lease !== before.lease) return undefined;
+    const { state, revision: rendered = 0 } = after.report;
+    if (state === 'waiting') continue;
+    const beginsFailure = state === 'failed' && before.report.state !== 'failed';
+    if (beginsFailure || rendered >= revision) return describeRender(file, before.report, after.report, update);
+    before = after;
+  }
+  return changes.length < READS_MAX ? Math.max(file.modRevision, changes[0]?.revision ?? 0) : undefined;
+}
+
+async function readFailedRender(file: RenderedFile): Promise<Render | undefined> {
+  const { changes } = await readChanges(file.key, { limit: REPORTS_MAX }, true);
+  const updates = changes.filter(({ revision }) => revision <= file.modRevision);
+  // All reports of one failure have the same `failedAt`, so a binary search finds the report before them.
+  let [low, high] = [0, updates.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    const found = await readReport(file, updates[middle]!.revision);
+    if (found?.report.failedAt === file.report?.failedAt) low = middle + 1;
+    else high = middle;
+  }
+  for (const { revision } of updates.slice(low, low + READS_MAX)) {
+    const state = (await readReport(file, revision))?.report.state;
+    if (state === 'waiting') continue;
+    const render = state === 'ok' ? await readRenderAfter(file, revision) : undefined;
+    return typeof render === 'object' && render.report.failedAt === file.report?.failedAt ? render : undefined;
+  }
+  return undefined;
+}
+
+async function readReport({ key }: RenderedFile, revision: number) {
+  const { pair } = await readKey(key, revision);
+  const report = pair && readPublished(toLossyText(pair.value));
+  return report && { report, lease: pair.lease };
+}
+
+async function describeRender(
+  file: RenderedFile,
+  before: PublishedTemplate,
+  report: PublishedTemplate,
+  update: Change,
+): Promise<Render | undefined> {
+  if (before.revision === undefined) return undefined;
+  const hasOutput = (report.revision ?? 0) > before.revision;
+  // Only these steps fail because of keys without producing an output.
+  if (!hasOutput && !/^(?:render|guard):/.test(report.error ?? '')) return undefined;
+  const keys = [...new Set([...listKeys(before, before.reads), ...listKeys(report, report.reads)])];
+  const [first, last] = [before.revision + 1, hasOutput ? report.revision! : update.revision];
+  const pages = await Promise.all(
+    (keys.length > KEYS_MAX ? [...new Set([...report.prefixes, ...DEFAULT_ROOTS])] : keys).map((key) =>
+      readChangesBetween(fromText(key), first, last),
+    ),
+  );
+  if (pages.includes(undefined)) return undefined;
+  const inputs = pages
+    .flatMap((page) => page!)
+    .filter(({ key }) => readsBelow({ ...file, keys }, toLossyText(key)))
+    .sort((a, b) => b.revision - a.revision);
+  const isPrompt = (update.time ?? 0) - (inputs[0]?.time ?? Number.NEGATIVE_INFINITY) <= RENDER_DELAY_MS_MAX;
+  return isPrompt ? { report, followsSuccess: before.state === 'ok', inputs } : undefined;
+}

@@ -1,0 +1,24 @@
+/** Results of asynchronous reads, for code that cannot wait: a component or a computed signal. */
+import { type Signal, signal, untracked } from '@preact/signals';
+
+const KEPT_MAX = 2000;
+
+/** The returned function starts `read` once per name, and returns undefined until it has finished. */
+export function createLookup<T>(): (name: string, read: () => Promise<T>) => T | undefined {
+  const results = new Map<string, Signal<T | undefined>>();
+  return (name, read) => {
+    const known = results.get(name);
+    if (known !== undefined) return known.value;
+    const result = signal<T | undefined>(undefined);
+    results.set(name, result);
+    if (results.size > KEPT_MAX) results.delete(results.keys().next().value!);
+    untracked(read).then(
+      (value) => {
+        result.value = value;
+      },
+      // Compacted, denied or without quorum: the next call tries again.
+      () => results.delete(name),
+    );
+    return result.value;
+  };
+}

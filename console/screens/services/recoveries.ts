@@ -1,0 +1,46 @@
+/** Tells recoveries from other ends of a failure record: an agent also removes its records when it stops. */
+import type { Change } from '../../fleet/changes.ts';
+import { readHealthyAt } from '../../fleet/past-instances.ts';
+import { type Bytes, toLossyText } from '../../store/bytes.ts';
+
+/** An agent writes an instance and its failure record separately, in either order and within this time. */
+const WRITE_GAP_MS = 5000;
+/** Each one costs a request per layout. */
+const DELETIONS_MAX = 50;
+
+export interface FailureChange extends Change {
+  /** For a deletion, whether the instance then received traffic. Undefined if the history does not tell. */
+  readonly recovered?: boolean | undefined;
+}
+
+export const idOf = (key: Bytes): string => toLossyText(key.slice(key.lastIndexOf('/') + 1));
+
+/** Both lists begin with the newest change. */
+export function markRecoveries(
+  name: string,
+  failures: readonly Change[],
+  registered: readonly Change[],
+): Promise<FailureChange[]> {
+  let deletions = 0;
+  return Promise.all(
+    failures.map(async (change) => {
+      if (change.type !== 'delete' || ++deletions > DELETIONS_MAX) return change;
+      const id = idOf(change.key);
+      const next = failures.findLast(({ key, revision }) => key === change.key && revision > change.revision);
+      const rewrite = registered.findLast(
+        ({ key, type, revision, time = 0 }) =>
+          type === 'put' &&
+          idOf(key) === id &&
+          revision > change.revision &&
+          revision < (next?.revision ?? Number.POSITIVE_INFINITY) &&
+          time - (change.time ?? 0) <= WRITE_GAP_MS,
+      );
+      const reads = [change, rewrite ?? []].flat().map(({ revision }) => readHealthyAt(name, revision, id));
+      const recovered = await Promise.all(reads).then(
+        (found) => found.flat().length > 0,
+        () => undefined,
+      );
+      return { ...change, recovered };
+    }),
+  );
+}

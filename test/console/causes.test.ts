@@ -1,0 +1,149 @@
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../client/client.ts';
+import { publishedKey, readPublished } from '../../model/renderer-report.ts';
+import { TestMember } from '../auth/member.ts';
+import { Actor } from '../e2e/road/stage.ts';
+import { findPeer } from '../support/peers.ts';
+import { rosterMain } from '../support/roster.ts';
+import { openTab, startChromium } from './chromium.ts';
+
+/** To whom and to what the console attributes changes, failures and recoveries, with authentication enabled. */
+
+const path = findPeer('chromium');
+const AUTH = '/etcdserverpb.Auth/';
+
+describe.skipIf(path === undefined)('causes in the console', () => {
+  let member: TestMember;
+  let browser: Browser;
+  let page: Page;
+  let client: Client;
+  let folder: string;
+  let firstWrite: string;
+  let agent: Actor;
+  let renderer: Actor;
+  const start = (...args: string[]) =>
+    new Actor(process.execPath, [rosterMain, ...args, '--endpoints', member.endpoint]);
+  const startAgent = () =>
+    start(
+      'registrator',
+      '--no-docker',
+      '--files',
+      join(folder, 'sd'),
+      '--hostname',
+      'app-1',
+      '--ip',
+      '10.0.0.7',
+      '--user',
+      'fleet:pass',
+    );
+  const open = (hash: string) => page.goto(`${member.url}/console/#/${hash}`);
+  const read = async (key: string) => Buffer.from((await client.get(key))?.value ?? '').toString();
+  const readReport = async () => readPublished(await read(publishedKey('lb-1', 'lb.toml')));
+  const rendered = (state: string, output: RegExp) =>
+    expect.poll(readReport).toMatchObject({ state, output: expect.stringMatching(output) });
+  const activity = (text: string) =>
+    page.getByRole('complementary', { name: 'Recent activity' }).getByRole('listitem').filter({ hasText: text });
+
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-causes-'));
+    [browser, member] = await Promise.all([startChromium(path!), TestMember.start()]);
+    for (const name of ['root', 'fleet']) {
+      await member.ok(`${AUTH}UserAdd`, { name, password: 'pass' });
+      await member.ok(`${AUTH}UserGrantRole`, { user: name, role: 'root' });
+    }
+    await member.ok(`${AUTH}AuthEnable`);
+    client = new Client({ endpoints: [member.endpoint], user: 'root', password: 'pass' });
+    const check = { command: ['test', '-e', join(folder, 'ready')], interval: '100ms', grace: '1ms', fall: 1, rise: 1 };
+    const service = [
+      { name: 'web', id: 'web-1', port: 80 },
+      { name: 'geo', id: 'geo-1', port: 81, check },
+    ];
+    const files = {
+      'sd/all.json': JSON.stringify({ service }),
+      'templates/lb.tmpl':
+        '{{range getvs "/lb/*"}}{{.}}\n{{end}}{{range getvs "/services/web/*"}}server {{.}}\n{{end}}',
+      'conf.d/lb.toml': `[template]\nsrc = "lb.tmpl"\ndest = "${folder}/lb.conf"\nkeys = ["/lb", "/services/web"]
+check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\n`,
+    };
+    for (const name of ['sd', 'templates', 'conf.d']) await mkdir(join(folder, name));
+    for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
+    agent = startAgent();
+    renderer = start(
+      'confd',
+      '--watch',
+      '--confdir',
+      folder,
+      '--publish',
+      'output',
+      '--node-name',
+      'lb-1',
+      '--username',
+      'fleet',
+      '--password',
+      'pass',
+    );
+    ({ page } = await openTab(browser, `${member.url}/console/#/overview`));
+    await page.getByLabel('Username', { exact: true }).fill('root');
+    await page.getByLabel('Password', { exact: true }).fill('pass');
+    await page.keyboard.press('Enter');
+  });
+  afterAll(async () => {
+    await browser?.close();
+    await Promise.all([agent, renderer].map((actor) => actor?.end('SIGKILL')));
+    client?.close();
+    await member?.stop();
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  it('lists the changes of users, but not those of an agent that has logged in', async () => {
+    await rendered('ok', /server/);
+    await client.put('/lb/timeout', 'timeout 30');
+    await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
+    expect(await activity('').count()).toBe(1);
+    firstWrite = (await readReport())!.writtenAt!;
+  });
+
+  it('blames the change that broke a file, and not an earlier one that rendered', async () => {
+    await client.put('/_roster/overrides/web/web-1', '{"state":"maintenance"}');
+    await activity('web web-1').getByText('Failed to update lb.conf on lb-1').waitFor();
+    await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
+    await open('files');
+    await page.getByText('root changed web-1').waitFor();
+  });
+
+  it('does not blame a change that was made while the file was already failing', async () => {
+    await client.put('/lb/retries', 'retries 3');
+    await rendered('failed', /retries 3/);
+    await open('overview');
+    await activity('lb/retries').waitFor();
+    await client.delete('/_roster/overrides/web/web-1');
+    await activity('Override removed').getByText('Reloaded lb.conf on lb-1').waitFor();
+    expect(await activity('lb/retries').textContent()).not.toContain('lb.conf');
+  });
+
+  it('shows the render of a key on its page, and no later one', async () => {
+    await open('keys/%2Flb%2Ftimeout');
+    const trail = page.getByRole('region', { name: 'Latest change' });
+    await trail.getByText('lb.conf updated').waitFor();
+    expect(await trail.textContent()).toContain(`lb-1 at ${new Date(firstWrite).toLocaleTimeString('en-GB')}`);
+    await open('keys/%2Flb%2Fretries');
+    await trail.getByText('Saved by root').waitFor();
+    expect(await trail.textContent()).not.toContain('lb.conf');
+  });
+
+  it('reports a recovery only when the instance is healthy, not when its agent restarts', async () => {
+    await open('services/geo');
+    await page.getByText('1 instance became unhealthy').waitFor();
+    await agent.end('SIGTERM');
+    agent = startAgent();
+    await expect.poll(() => page.getByText('1 instance became unhealthy').count()).toBe(2);
+    await page.getByText('1 unhealthy instance stopped reporting').waitFor();
+    expect(await page.getByText('recovered').count()).toBe(0);
+    await writeFile(join(folder, 'ready'), '');
+    await page.getByText('1 instance recovered').waitFor();
+  });
+});
