@@ -317,6 +317,17 @@ const allowed: Record<string, readonly string[]> = {
   // What the renderer tells others while it works.
   'confd/events.ts': [],
   'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
+  'confd/services': [
+    'confd/keys',
+    'model',
+    'client',
+    'lib/go-template',
+    'lib/text',
+    'lib/host',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
   'confd/reload': ['confd/events.ts', 'lib/host'],
   'confd/resources': [
@@ -335,7 +346,9 @@ const allowed: Record<string, readonly string[]> = {
     'confd/resources',
     'confd/reload',
     'confd/templates',
+    'confd/services',
     'confd/keys',
+    'client/holds',
     'client/mirror',
     'client/sealed',
     'model',

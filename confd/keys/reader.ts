@@ -83,6 +83,11 @@ export class Reader {
     return this.#outside;
   }
 
+  /** Records a dependency on something that is not in the tree. */
+  dependOn(key: string): void {
+    this.#keys.add(key);
+  }
+
   exists(key: string): boolean {
     return this.#valueNode(key) !== undefined;
   }

@@ -252,6 +252,7 @@ function makeRenderer(
     syncOnly: settings.syncOnly,
     keepStageFile: settings.keepStageFile,
     keyFile,
+    services: opened.services,
     timing: { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs },
     children,
     accepted,

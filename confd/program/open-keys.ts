@@ -25,6 +25,7 @@ import { RedisBackend } from '../keys/backends/redis.ts';
 import type { KeySource, OpenKeys } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
 import { openReleasedKeys } from '../keys/released-mirror.ts';
+import type { ServiceOrigin } from '../services/service-catalog.ts';
 import type { BackendKind, Settings } from './settings.ts';
 
 const REDIS_CONNECT_TIMEOUT_MS = 5_000;
@@ -43,6 +44,7 @@ export interface OpenedBackends {
   open: OpenKeys;
   /** The client of the etcd store, if it is one of the backends. */
   store: EtcdClient | undefined;
+  services: ServiceOrigin | undefined;
   /** Closes the client of the store. Must be called after the last source is closed. */
   close(): void;
 }
@@ -196,12 +198,12 @@ function withRedisPassword(settings: Settings): Settings {
 }
 
 /** A single run has seen no instance before, and a dry run must not change the state of a real one. */
-function holdOptions({ onetime, noop, maxHoldMs: maxMs, holdProbes, stateDir }: Settings): HoldOptions {
+function holdOptions({ onetime, noop, maxHoldMs: maxMs, holdProbes, stateDir }: Settings, file: string): HoldOptions {
   if (onetime || maxMs === 0) return { maxMs: 0 };
   return {
     maxMs,
     probe: holdProbes ? undefined : false,
-    storage: noop ? undefined : catalogFile(join(stateDir, 'catalog.json')),
+    storage: noop ? undefined : catalogFile(join(stateDir, file)),
   };
 }
 
@@ -234,7 +236,7 @@ export async function openBackends(
     const client = (world.client ?? own)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;
-    const hold = holdOptions(settings);
+    const hold = holdOptions(settings, 'catalog.json');
     // Only a renderer that tells what it runs can try a release for others.
     if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold);
     return (log, options) => new Mirror(client, log, { ...options, hold });
@@ -242,5 +244,6 @@ export async function openBackends(
   const opened: OpenKeys[] = [];
   for (const kind of backends) opened.push(await open(kind));
   const merged: OpenKeys = (log, watch) => new MergedKeys(opened.map((source): KeySource => source(log, watch)));
-  return { open: opened.length === 1 ? opened[0]! : merged, store, close: () => own?.close() };
+  const services = store && { client: store, hold: holdOptions(settings, 'services.json') };
+  return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => own?.close() };
 }

@@ -10,6 +10,8 @@ import { isSealed } from '../../model/config/sealed-text.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import type { ServiceCatalog } from '../services/service-catalog.ts';
+import { ServiceReader } from '../services/service-reader.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import { TemplateError } from '../templates/handlebars.ts';
 import type { NameCache } from '../templates/name-lookups.ts';
@@ -21,6 +23,8 @@ const SECRET_OUTSIDE =
   'the template reads a path that is not listed in "keys"; the path is hidden because it may contain a secret';
 
 export class OpeningRender {
+  readonly services: ServiceReader;
+  readonly #catalog: ServiceCatalog | undefined;
   readonly #resource: TemplateResource;
   readonly #tree: KeyTree;
   readonly #keys: SecretKeys | undefined;
@@ -33,7 +37,13 @@ export class OpeningRender {
   #refusal: Error | undefined;
 
   /** `item`: with `for_each`, the key of this file as the template sees it. */
-  constructor(resource: TemplateResource, tree: KeyTree, keys: SecretKeys | undefined, item: string | undefined) {
+  constructor(
+    resource: TemplateResource,
+    tree: KeyTree,
+    catalog: ServiceCatalog | undefined,
+    keys: SecretKeys | undefined,
+    item: string | undefined,
+  ) {
     this.#resource = resource;
     this.#tree = tree;
     this.#keys = keys;
@@ -41,6 +51,8 @@ export class OpeningRender {
     this.#reader = new Reader(tree, resource.prefix, readableScopes(resource), (key, value) =>
       this.#open(key, value),
     ).withHeld(resource.holds);
+    this.#catalog = catalog;
+    this.services = new ServiceReader(catalog, this.#reader, resource.holds);
   }
 
   /** Everything that the runs have read, even if they failed. */
@@ -72,8 +84,10 @@ export class OpeningRender {
   /** Throws if the template fails, or reads a value that cannot be opened. */
   run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
     this.#refusal = undefined;
-    const content = this.#attempt(template, this.#reader, { names, now });
-    const sealed = this.#sealedReader && this.#attempt(template, this.#sealedReader, { names: names.known, now });
+    const content = this.#attempt(template, this.#reader, { names, now, services: this.services });
+    const reader = this.#sealedReader;
+    const services = reader && new ServiceReader(this.#catalog, reader, this.#resource.holds, false);
+    const sealed = reader && this.#attempt(template, reader, { names: names.known, now, services });
     if (content instanceof Error) throw this.#shownError(content, sealed);
     return {
       content,

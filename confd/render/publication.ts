@@ -23,6 +23,7 @@ export interface DescribedTemplate {
   readonly engine: PublishedTemplate['engine'];
   readonly units: Iterable<DescribedUnit>;
   status(): readonly UnitStatus[];
+  describeServices(): Partial<PublishedTemplate>;
 }
 
 export interface DescribedReloads {
@@ -59,6 +60,7 @@ export function describeTemplate(
     engine: template.engine,
     prefixes: scopes.map((scope) => scope || '/'),
     reads: reads.length === 0 ? undefined : summaryOf(reads, PUBLISHED_READS_MAX),
+    ...template.describeServices(),
     state: error !== undefined ? 'failed' : isDone ? 'ok' : 'waiting',
     revision: latest(histories.map(({ revision }) => revision)),
     error: error && shortened(`${error.stage}: ${error.message}`),

@@ -41,7 +41,7 @@ export interface GroupSettings extends UnitSettings, ReloaderSettings {
   onSettled(): void;
 }
 
-/** Limit on renders that are repeated because of new DNS names. */
+/** Limit on renders that are repeated because of new DNS names or services. */
 const LOOKUP_ROUNDS_MAX = 10;
 
 export class ReloadGroup {
@@ -222,7 +222,7 @@ export class ReloadGroup {
     const loaded = await Promise.all(members.map((member) => member.load()));
     const ready = members.filter((_member, index) => loaded[index]);
     const scopes = ready.flatMap((member) => member.scopes);
-    const { mirror, index } = this.#settings;
+    const { mirror, index, catalog } = this.#settings;
     let rendered: ResourceSet[] = [];
     const renderAll = () =>
       mirror.snapshot(scopes, this.#closed.signal, (tree, revision) => {
@@ -235,11 +235,12 @@ export class ReloadGroup {
       });
     try {
       await renderAll();
-      // DNS results can lead to more names. All members are rendered again, so that they show one revision.
+      // DNS results and services can lead to more names. All members are rendered again, so that they show one revision.
       for (let round = 0; rendered.some((member) => member.lacksNames); round++) {
         if (round === LOOKUP_ROUNDS_MAX)
-          throw new Error(`too many chained DNS lookups in the template; the limit is ${LOOKUP_ROUNDS_MAX}`);
+          throw new Error(`too many chained DNS or service lookups in the template; the limit is ${LOOKUP_ROUNDS_MAX}`);
         await Promise.all(rendered.map((member) => member.resolveNames()));
+        if (rendered.some((member) => member.lacksServices)) await catalog?.load(this.#closed.signal);
         await renderAll();
       }
     } catch (error) {

@@ -12,6 +12,7 @@ import { GuardError } from '../targets/guards.ts';
 import { type StagedFile, TargetFile } from '../targets/target-file.ts';
 import { TargetHistory } from '../targets/target-history.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
+import { type ServiceLists, withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { TemplateRun } from './template-run.ts';
 import type { KeyReader, UnitDuties, UnitSettings, UnitStatus } from './unit-types.ts';
@@ -40,6 +41,9 @@ export class RenderUnit implements KeyReader {
   readonly #failures: FailureState;
   /** Made the file on disk. */
   #writtenBy: CompiledTemplate | undefined;
+  /** The instances in the file on disk, and in the one that the service has loaded. */
+  #writtenServices: ServiceLists | undefined;
+  #appliedServices: ServiceLists | undefined;
   /** The last output that was told to the history. */
   #toldVersion: string | undefined;
   /** Compare with the disk, even if the output is unchanged. */
@@ -97,6 +101,18 @@ export class RenderUnit implements KeyReader {
 
   get hasSecretReads(): boolean {
     return this.wanted.run.hasSecretReads;
+  }
+
+  /** Undefined before the first render. */
+  describeServices(): ServiceLists | undefined {
+    const { wanted, state } = this;
+    const current = wanted.run.captureServices();
+    if (current === undefined) return undefined;
+    const isUpToDate = !wanted.isStale && wanted.output === undefined && state.phase === 'loaded' && !this.isRemoved;
+    if (!isUpToDate) return withUnapplied(this.#appliedServices, current);
+    // A change that does not affect what the template reads causes no render, and is applied by that fact.
+    this.#appliedServices = this.#settings.appliedServices?.refresh(this.#appliedServices, current);
+    return this.#appliedServices;
   }
 
   status(): UnitStatus {
@@ -161,6 +177,7 @@ export class RenderUnit implements KeyReader {
     if (!compare && this.state.phase === 'loaded') {
       this.#finish(output);
       this.#accept(output.template);
+      this.#appliedServices = output.services;
       this.#failures.clear();
       return undefined;
     }
@@ -180,6 +197,8 @@ export class RenderUnit implements KeyReader {
     const isDue = await this.file.settle(file);
     this.#finish(output);
     this.#writtenBy = output.template;
+    this.#writtenServices = output.services;
+    if (!isDue) this.#appliedServices = output.services;
     this.state.step(isDue ? 'write' : 'match');
     if (!isDue) this.#accept(output.template);
     if (this.#failures.failure?.stage !== 'reload' || !isDue) this.#failures.clear();
@@ -219,6 +238,7 @@ export class RenderUnit implements KeyReader {
     try {
       if (!(await this.file.restore())) return false;
       this.#writtenBy = undefined;
+      this.#writtenServices = this.#appliedServices;
       this.state.step('restore');
       return true;
     } catch (error) {
@@ -232,6 +252,7 @@ export class RenderUnit implements KeyReader {
     if (this.state.reload !== 'running') return;
     await this.file.accept();
     this.state.step('load');
+    this.#appliedServices = this.#writtenServices;
     this.#accept(this.#writtenBy);
     if (this.#failures.failure?.stage === 'reload') this.#failures.clear();
   }

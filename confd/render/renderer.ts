@@ -5,8 +5,10 @@
 
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { describeHolds, type HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
+import { describeStale } from '../../client/mirror/report.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { collectOrphans } from '../../lib/host/orphans.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';
@@ -29,9 +31,12 @@ import {
   watchFolders,
 } from '../resources/conf-folder.ts';
 import type { Resource } from '../resources/template-resource.ts';
+import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
+import { dependencyOf } from '../services/service-reader.ts';
 import { StaleStages } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
+import { AppliedServices } from './applied-services.ts';
 import { withFileErrors } from './publication.ts';
 import { type Progress, ReleaseReports } from './release-reports.ts';
 import { DEFAULT_TIMING, type GroupSettings, ReloadGroup, type Timing } from './reload-group.ts';
@@ -61,6 +66,8 @@ export interface RendererOptions {
   keepStageFile?: boolean;
   /** Opens sealed values. Without it, templates get them as they are. */
   keyFile?: SecretKeyFile | undefined;
+  /** The store behind `service` and `services`. By default, the origin of the keys if that is a client. */
+  services?: ServiceOrigin | undefined;
   timing?: Partial<Timing>;
   hooks?: RendererHooks;
   /** Called when `run` has rendered every resource once or failed to. */
@@ -117,6 +124,8 @@ export class Renderer {
   #warnings: readonly FolderWarning[] = [];
   readonly #closing = new Set<Promise<void>>();
   #mirror: KeySource | undefined;
+  #catalog: ServiceCatalog | undefined;
+  #applied: AppliedServices | undefined;
   #reports: ReleaseReports | undefined;
   #isDefined = false;
 
@@ -136,6 +145,7 @@ export class Renderer {
    */
   async once(signal: AbortSignal): Promise<number> {
     const mirror = this.#begin(false);
+    this.#catalog?.stopRetrying();
     const stop = () => void this.#closeGroups();
     signal.addEventListener('abort', stop);
     try {
@@ -143,12 +153,13 @@ export class Renderer {
       await mirror.refresh(signal);
       await Promise.all([...this.#groups.values()].map((group) => group.once()));
       signal.throwIfAborted();
+      if (this.#catalog?.failure !== undefined) throw this.#catalog.failure;
       const failed = this.status().filter(({ error }) => error !== undefined).length;
       return failed + this.#definitionErrors.length;
     } finally {
       signal.removeEventListener('abort', stop);
       await this.#closeGroups();
-      await mirror.close();
+      await Promise.all([mirror.close(), this.#catalog?.close()]);
     }
   }
 
@@ -183,6 +194,7 @@ export class Renderer {
       for (let retryMs = RETRY_MIN_MS; !signal.aborted; ) {
         // If the store did not answer, ask again soon instead of after the whole interval.
         await sleep(listed ? options.intervalMs : Math.min(retryMs, options.intervalMs), signal);
+        this.#catalog?.retain(new Set([...this.#sets.values()].flatMap(({ set }) => set.usedServices)));
         listed = await cycle(true);
         retryMs = listed ? RETRY_MIN_MS : Math.min(retryMs * 2, RETRY_MAX_MS);
       }
@@ -193,7 +205,7 @@ export class Renderer {
       await folders.close();
       await cycles;
       await this.#closeGroups();
-      await mirror.close();
+      await Promise.all([mirror.close(), this.#catalog?.close()]);
     }
   }
 
@@ -253,7 +265,8 @@ export class Renderer {
   }
 
   get freshness(): Freshness | undefined {
-    return this.#mirror?.freshness;
+    const all = [this.#mirror?.freshness, this.#catalog?.freshness].filter((each) => each !== undefined);
+    return all.find(({ state }) => state === 'stale') ?? all[0];
   }
 
   /** The number of keys that templates see although the store has lost them. */
@@ -262,12 +275,22 @@ export class Renderer {
   }
 
   get holds(): KeySource['holds'] {
-    return this.#mirror?.holds;
+    const keys = this.#mirror?.holds;
+    return this.#catalog === undefined ? keys : [...(keys ?? []), ...this.#catalogHolds];
+  }
+
+  /** The holds that the keys do not already show. */
+  get #catalogHolds(): HoldStatus[] {
+    const shown = new Set(this.#mirror?.holds?.map(({ service }) => service));
+    return this.#catalog?.holds.filter(({ service }) => !shown.has(service)) ?? [];
   }
 
   /** Why the files may be out of date although they are in sync; undefined if they are not. */
   get trouble(): string | undefined {
-    return this.#mirror?.trouble ?? this.#options.keyFile?.trouble;
+    const stale =
+      this.#mirror?.freshness?.state === 'stale' ? undefined : describeStale({ renderer: this.#catalog?.freshness });
+    const problems = [stale, this.#mirror?.trouble, describeHolds(this.#catalogHolds)];
+    return problems.filter(Boolean).join('. ') || this.#options.keyFile?.trouble;
   }
 
   #begin(watch: boolean): KeySource {
@@ -275,8 +298,13 @@ export class Renderer {
     const origin = this.#origin;
     const mirror: KeySource =
       typeof origin === 'function' ? origin(this.#log, { watch }) : new Mirror(origin, this.#log, { watch });
-    mirror.onChange((changes, revision) => this.#changed(changes, revision));
+    mirror.onChange((changes, revision) => {
+      this.#changed(changes, revision);
+      if (changes.filter(({ key }) => this.#applied?.noteKey(key)).length > 0) this.#publish();
+    });
     this.#mirror = mirror;
+    this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
+    if (this.#options.publisher !== undefined) this.#applied = new AppliedServices(mirror.tree, this.#catalog);
     if (mirror.releases !== undefined) {
       this.#reports = new ReleaseReports(mirror.releases);
       mirror.releases.onChange(() => this.#settled());
@@ -284,7 +312,18 @@ export class Renderer {
     return mirror;
   }
 
-  #changed(changes: readonly Change[], revision: number): void {
+  #openCatalog(origin: ServiceOrigin | undefined): void {
+    if (origin === undefined) return;
+    this.#catalog = new ServiceCatalog(origin, this.#log, {
+      onTouch: (name) => this.#applied?.noteService(name),
+      onChange: (names) => {
+        this.#changed(names.map((name) => ({ key: dependencyOf(name), names: [] })));
+        this.#publish();
+      },
+    });
+  }
+
+  #changed(changes: readonly Change[], revision?: number): void {
     const concerned = new Set<string>();
     for (const change of changes) {
       const found = new Set<KeyReader>();
@@ -416,6 +455,8 @@ export class Renderer {
       syncOnly,
       keepStageFile,
       keyFile: this.#options.keyFile,
+      catalog: this.#catalog,
+      appliedServices: this.#applied,
       hasSecrets: this.#options.keyFile !== undefined,
       keepOutput: this.#options.publisher?.withOutput ?? false,
       staleStages: this.#staleStages,

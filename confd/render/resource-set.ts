@@ -91,6 +91,14 @@ export class ResourceSet implements Reloadable {
     return this.#units.some((unit) => unit.wanted.run.lacksNames);
   }
 
+  get lacksServices(): boolean {
+    return this.#units.some((unit) => unit.wanted.run.lacksServices);
+  }
+
+  get usedServices(): string[] {
+    return this.#units.flatMap((unit) => [...unit.wanted.run.usedServices]);
+  }
+
   get #units(): RenderUnit[] {
     return this.#targets.flatMap(({ units }) => [...units]);
   }

@@ -11,6 +11,7 @@ import type { TemplateResource } from '../resources/template-resource.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import { NameCache } from '../templates/name-lookups.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
+import type { ServiceLists } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { OpeningRender } from './opening-render.ts';
 import type { UnitSettings } from './unit-types.ts';
@@ -22,6 +23,7 @@ export function earlierStays(error: unknown): Error {
 
 export interface Rendered extends FileContent {
   readonly template: CompiledTemplate;
+  readonly services: ServiceLists | undefined;
 }
 
 export class TemplateRun {
@@ -90,9 +92,25 @@ export class TemplateRun {
     return this.#accepted !== undefined && this.#accepted !== this.#broken?.template;
   }
 
-  /** Whether the last render used names that are not resolved yet. It had no result and must be repeated. */
+  /** Whether the last render used DNS names or services that are not loaded yet. It had no result and must be repeated. */
   get lacksNames(): boolean {
-    return this.#names.unresolved;
+    return this.#names.unresolved || this.lacksServices;
+  }
+
+  get lacksServices(): boolean {
+    return this.#last?.services.isIncomplete ?? false;
+  }
+
+  /** The services that the last render has asked for. */
+  get usedServices(): ReadonlySet<string> {
+    return this.#last?.services.used ?? new Set();
+  }
+
+  /** The present instances of the services that the last render has read, if they are published. */
+  captureServices(): ServiceLists | undefined {
+    if (this.#last === undefined) return undefined;
+    if (this.hasSecretReads) return new Map();
+    return this.#settings.appliedServices?.capture(this.#resource, this.#last.reads, this.usedServices);
   }
 
   /** Everything that the last render has read, even if it failed. */
@@ -183,14 +201,14 @@ export class TemplateRun {
   }
 
   #newRender(tree: KeyTree): OpeningRender {
-    return new OpeningRender(this.#resource, tree, this.#settings.keyFile?.keys, this.#item);
+    return new OpeningRender(this.#resource, tree, this.#settings.catalog, this.#settings.keyFile?.keys, this.#item);
   }
 
   #run(template: CompiledTemplate, render: OpeningRender): Rendered | undefined {
     this.#settings.hooks.onRun?.(this.#resource.dest);
     try {
       const content = render.run(template, this.#names, this.#now);
-      return this.lacksNames ? undefined : { ...content, template };
+      return this.lacksNames ? undefined : { ...content, template, services: this.captureServices() };
     } catch (error) {
       const { outside } = this;
       throw outside === undefined ? error : new Error(`${messageOf(error)}; ${outside}`, { cause: error });

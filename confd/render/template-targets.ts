@@ -3,14 +3,17 @@
  * removes targets as names change, and checks the limits on keys.
  */
 
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { Reader } from '../keys/reader.ts';
+import { Reader, type Reads } from '../keys/reader.ts';
 import { destOf, readableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';
 import { GuardError, guardCount, guardKeys } from '../targets/guards.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
+import { withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { RenderUnit } from './render-unit.ts';
 import { earlierStays } from './template-run.ts';
@@ -36,6 +39,9 @@ export class TemplateTargets implements KeyReader {
   #template: CompiledTemplate | Error | undefined;
   /** Names in the list on disk; undefined until it is read. */
   #listed: ReadonlySet<string> | undefined;
+  /** What `for_each` has listed. */
+  #listing: Reads | undefined;
+  #isListingStale = false;
   #expanded = false;
   #toldEmpty = false;
   #toldSealed = false;
@@ -111,8 +117,22 @@ export class TemplateTargets implements KeyReader {
     return [{ resource: file, dest, state: error === undefined ? 'waiting' : 'failed', revision: 0, error }, ...units];
   }
 
+  describeServices(): Partial<PublishedTemplate> {
+    const applied = this.#settings.appliedServices;
+    // A dry run applies nothing, and nobody should wait for it.
+    if (applied === undefined || this.#settings.noop) return { services: {} };
+    const files = [...this.#units.values()].flatMap((unit) => unit.describeServices() ?? []);
+    if (this.#listing === undefined) return files.length === 0 ? {} : applied.describe(files);
+    // The files speak for the services that they use. Any other is applied once it has caused no new or removed file.
+    const listed = applied.capture(this.resource, this.#listing, new Set());
+    const isUsed = new Set(files.flatMap((lists) => [...lists.keys()]));
+    const others = new Map([...listed].filter(([name]) => name === ALL_SERVICES || !isUsed.has(name)));
+    const isDone = !this.#isListingStale && this.status().every(({ state }) => state === 'in sync');
+    return applied.describe([...files, isDone ? others : withUnapplied(undefined, others)]);
+  }
+
   noteChange(): void {
-    // Nothing to note: the names are listed in every render.
+    this.#isListingStale = true;
   }
 
   /** Forces a new render of all targets and a comparison with the disk. */
@@ -245,6 +265,8 @@ export class TemplateTargets implements KeyReader {
     const reader = new Reader(tree, prefix, readableScopes(this.resource)).withHeld(this.resource.holds);
     const names = new Set(reader.list(forEach, false));
     index.set(this, reader.reads);
+    this.#listing = reader.reads;
+    this.#isListingStale = false;
     const present = [...new Set([...this.#units.keys(), ...this.#listed!])];
     const leaving = present.filter((name) => !names.has(name));
     try {

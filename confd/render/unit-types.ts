@@ -3,7 +3,9 @@
 import type { RendererHooks } from '../events.ts';
 import type { DependencyIndex } from '../keys/dependency-index.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
+import type { ServiceCatalog } from '../services/service-catalog.ts';
 import type { FileDuties, FileSettings } from '../targets/target-file.ts';
+import type { AppliedServices } from './applied-services.ts';
 import type { Failure } from './failure-state.ts';
 
 /** Something whose content depends on keys. It is notified when one of them changes. */
@@ -17,6 +19,10 @@ export type KeyIndex = DependencyIndex<KeyReader>;
 
 export interface UnitSettings extends FileSettings {
   keyFile: SecretKeyFile | undefined;
+  /** Undefined without an etcd backend. */
+  catalog: ServiceCatalog | undefined;
+  /** Undefined unless the renderer publishes what it applies. */
+  appliedServices: AppliedServices | undefined;
   hooks: RendererHooks;
   /** Receives the content of each target instead of the disk: nothing is compared, written or run. */
   show?: (dest: string, content: Buffer) => void;

@@ -13,9 +13,11 @@ import { keepBackslashes } from './engine-choice.ts';
 import { formatTime, printf } from './format-helpers.ts';
 import { expectFlat } from './handlebars-nesting.ts';
 import { renderBudget, withBudget } from './render-budget.ts';
+import { listInstances, listServices } from './service-helpers.ts';
 import type { RenderMoment } from './template-engine.ts';
 import {
   bareRecord,
+  contains,
   HelperError,
   type HelperFunction,
   joined,
@@ -133,8 +135,17 @@ const renderHelpers: Readonly<Record<string, HelperFunction>> = {
   lookupIPV6: addresses('lookupIPV6', ':'),
 };
 
-/** Internal name of the function `index`, because Handlebars would treat `{{@index}}` as a call of a helper `index`. */
+/**
+ * Internal names of functions that Handlebars would otherwise call for data: `{{@index}}`, or a field named `service`.
+ * Only calls are renamed.
+ */
 const INDEX = 'index of';
+const RENAMED: Readonly<Record<string, string>> = {
+  index: INDEX,
+  has: 'has item',
+  service: 'service instances',
+  services: 'service names',
+};
 /** Internal name of the helper that begins each program. It counts the steps and fixed text of the program. */
 const BEGIN = 'begin program';
 /** Internal name of the helper through which every value is printed. */
@@ -155,6 +166,8 @@ const arity: Readonly<Record<string, readonly [number, number]>> = {
   ...Object.fromEntries(Object.entries(utilityHelpers).map(([name, [, least, most]]) => [name, [least, most]])),
   ...textArity,
   [INDEX]: [2, Number.POSITIVE_INFINITY],
+  has: [2, 2],
+  services: [0, 0],
   getv: [1, 2],
   set: [2, 2],
   var: [1, 2],
@@ -186,7 +199,7 @@ function block(context: unknown, result: unknown, options: Options): string {
  * Turns a function into a Handlebars helper. Without arguments, a field of the context with the same name wins:
  * `{{#json (getv "/service")}}{{name}}{{/json}}` prints the name of the service.
  */
-function asHelper(name: string, run: HelperFunction): Handlebars.HelperDelegate {
+function asHelper(name: string, run: (args: unknown[], hash: object) => unknown): Handlebars.HelperDelegate {
   const [least, most] = arity[name] ?? [1, 1];
   return function (this: unknown, ...all: unknown[]): unknown {
     const options = all.pop() as Options;
@@ -202,9 +215,20 @@ function asHelper(name: string, run: HelperFunction): Handlebars.HelperDelegate 
     const budget = renderBudget();
     budget.spend(1);
     for (const value of all) if (typeof value === 'string') budget.read(value.length);
-    const result = run(...all);
+    const result = run(all, options.hash as object);
     if (typeof result === 'string') budget.make(result.length, 0);
     return options.fn === undefined ? result : block(this, result, options);
+  };
+}
+
+/** `{{#services}}` on a field of that name is Handlebars' own block, which treats null and objects differently. */
+function asServices(helper: Handlebars.HelperDelegate): Handlebars.HelperDelegate {
+  return function (this: unknown, ...all: unknown[]): unknown {
+    const [options] = all as [Options];
+    const isBlock = all.length === 1 && options.fn !== undefined;
+    const isField = isBlock && typeof this === 'object' && this !== null && Object.hasOwn(this, 'services');
+    if (!isField) return Reflect.apply(helper, isBlock ? this : undefined, all);
+    return environment.helpers.blockHelperMissing!.call(this, (this as { services: unknown }).services, options);
   };
 }
 
@@ -241,7 +265,16 @@ function createEnvironment(): typeof Handlebars {
   environment.unregisterHelper('log');
   environment.registerHelper(BEGIN, begin);
   environment.registerHelper(PRINT, print);
-  for (const [name, run] of Object.entries(helpers)) environment.registerHelper(name, asHelper(name, run));
+  for (const [name, run] of Object.entries(helpers))
+    environment.registerHelper(
+      name,
+      asHelper(name, (args) => run(...args)),
+    );
+  environment.registerHelper({
+    [RENAMED.has!]: asHelper('has', ([item, within]) => contains('has', within, item)),
+    [RENAMED.service!]: asHelper('service', ([name], hash) => listInstances(current('service').services, name, hash)),
+    [RENAMED.services!]: asServices(asHelper('services', () => listServices(current('services').services))),
+  });
   return environment;
 }
 
@@ -359,7 +392,7 @@ function printing(name: string, value: hbs.AST.Expression, strip: hbs.AST.StripF
   return statement as unknown as hbs.AST.MustacheStatement;
 }
 
-/** Rewrites templates so that each program and each printed value is counted, and gives `index` its internal name. */
+/** Rewrites templates so that each program and each printed value is counted, and gives functions their internal names. */
 class Rewriter extends Handlebars.Visitor {
   /** Names of the block parameters at the current place. */
   readonly #names: string[] = [];
@@ -378,7 +411,7 @@ class Rewriter extends Handlebars.Visitor {
   }
   override MustacheStatement(statement: hbs.AST.MustacheStatement): void {
     super.MustacheStatement(statement);
-    this.#renameIndex(statement);
+    this.#rename(statement);
     const { path, params, hash, loc } = statement;
     if (path.type !== 'PathExpression') return;
     const isCall = params.length > 0 || hash !== undefined || this.#isHelper(path as Path);
@@ -389,20 +422,22 @@ class Rewriter extends Handlebars.Visitor {
   }
   override BlockStatement(statement: hbs.AST.BlockStatement): void {
     super.BlockStatement(statement);
-    this.#renameIndex(statement);
+    this.#rename(statement);
   }
   override SubExpression(expression: hbs.AST.SubExpression): void {
     super.SubExpression(expression);
-    this.#renameIndex(expression);
+    this.#rename(expression);
   }
   /** Handlebars calls a helper if it knows the name of a path with one part. */
   #isHelper({ original, parts, data, depth }: Path): boolean {
     const isSimple = parts.length === 1 && !data && depth === 0 && !/^\.|this\b/.test(original);
     return isSimple && !this.#names.includes(original) && (knownHelpers as Record<string, boolean>)[original] === true;
   }
-  #renameIndex(call: Call): void {
+  #rename(call: Call): void {
     const { original } = call.path as hbs.AST.PathExpression;
-    if (original === 'index' && call.params.length > 0) call.path = pathTo(INDEX, call.loc);
+    if (!Object.hasOwn(RENAMED, original) || (original !== 'index' && this.#names.includes(original))) return;
+    const isCall = call.params.length > 0 || (original === 'services' && call.type !== 'MustacheStatement');
+    if (isCall) call.path = pathTo(RENAMED[original]!, call.loc);
   }
 }
 

@@ -5,6 +5,7 @@
 
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import type { NameLookups } from '../../lib/go-template/function.ts';
+import type { ServiceSource } from '../../lib/go-template/services.ts';
 import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { KeyPair, Reader } from '../keys/reader.ts';
@@ -14,6 +15,7 @@ import { type Partials, Template, TemplateError } from './handlebars.ts';
 /** What a render can use besides the keys. */
 export interface RenderMoment {
   readonly names: NameLookups;
+  readonly services?: ServiceSource | undefined;
   readonly now: Date;
   /** With `for_each`, the pair of this file, which is the initial context of the template. */
   readonly item?: KeyPair | undefined;

@@ -181,6 +181,13 @@ function compare(name: string, a: unknown, b: unknown): number {
   return compareText(textArgument(name, a), textArgument(name, b));
 }
 
+/** Whether a list has an item, or a string has a part. */
+export function contains(name: string, within: unknown, part: unknown): boolean {
+  if (!Array.isArray(within)) return textArgument(name, within).includes(textArgument(name, part));
+  renderBudget().spend(within.length);
+  return within.includes(part);
+}
+
 export function truthy(value: unknown): boolean {
   return Array.isArray(value) ? value.length > 0 : Boolean(value);
 }
@@ -201,7 +208,7 @@ export const textHelpers: Readonly<Record<string, HelperFunction>> = {
     ),
   toUpper: (text) => byteStringToText(toUpper(textToByteString(textArgument('toUpper', text)))),
   toLower: (text) => byteStringToText(toLower(textToByteString(textArgument('toLower', text)))),
-  contains: (text, part) => textArgument('contains', text).includes(textArgument('contains', part)),
+  contains: (within, part) => contains('contains', within, part),
   replace: (text, old, by, count) =>
     goReplace(
       textArgument('replace', text),

@@ -10,7 +10,7 @@ import { interfaceAddress } from '../../lib/go-template/interface-address.ts';
 import { findPattern, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
 import { wordFormats } from '../../lib/go-template/word-quoting.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
-import { SPACE } from '../../lib/text/runes.ts';
+import { trimSpace } from '../../lib/text/runes.ts';
 import { renderBudget } from './render-budget.ts';
 import { HelperError, type HelperFunction, size, textArgument, truthy } from './text-helpers.ts';
 
@@ -53,14 +53,6 @@ function index(value: unknown, ...keys: unknown[]): unknown {
 function isEmpty(value: unknown): boolean {
   if (typeof value === 'object' && value !== null) return size(value) === 0;
   return !truthy(value);
-}
-
-/** Go's strings.TrimSpace. */
-function trimSpace(text: string): string {
-  let [start, end] = [0, text.length];
-  while (start < end && SPACE.test(text[start]!)) start++;
-  while (end > start && SPACE.test(text[end - 1]!)) end--;
-  return text.slice(start, end);
 }
 
 function fileExists(path: unknown): boolean {

@@ -23,7 +23,7 @@ function item(of: GoValue, index: GoValue): GoValue {
   }
   if (of instanceof GoMap) {
     if (typeof index !== 'string') throw new GoCallError(`map keys must be strings, not ${typeName(index)}`);
-    return of.entries.get(index) ?? null;
+    return of.entries.get(index) ?? of.zero;
   }
   if (of === undefined || of === null) throw new GoCallError('cannot index nil');
   throw new GoCallError(`cannot index a value of type ${typeName(of)}`);

@@ -143,7 +143,8 @@ export class Evaluator {
   #function(word: Operand, call: Call): GoValue {
     this.node = word;
     this.#context.budget.spend(1);
-    const called = this.#functions.get(call.name)!;
+    const named = this.#functions.get(call.name)!;
+    const called = call.piped === NONE ? named : (named.piped ?? named);
     if (call.name === 'and' || call.name === 'or') return this.#logic(called, call);
     const args = this.#arguments(called, call);
     for (const value of args) if (typeof value === 'string') this.#context.budget.read(value.length);

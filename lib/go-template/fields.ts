@@ -2,6 +2,7 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import { excerpt, GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
+import { Scratch } from './scratch.ts';
 import { GoTime, timeMethods } from './time.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
 
@@ -11,6 +12,7 @@ export function methodOf(value: GoValue, name: ByteString): GoFunction | undefin
     const method = timeMethods[name]!;
     return { parameters: method.parameters, run: (args) => method.run(value, args) };
   }
+  if (value instanceof Scratch) return value.method(name);
   if (value instanceof GoInteger && value.text !== undefined && name === 'String') {
     return { parameters: [], run: () => value.text };
   }
@@ -22,7 +24,7 @@ export function methodOf(value: GoValue, name: ByteString): GoFunction | undefin
 
 /** Returns the field with that name, or undefined if a map has no such entry. */
 export function fieldOf(value: GoValue, name: ByteString): GoValue {
-  if (value instanceof GoMap) return value.entries.get(name);
+  if (value instanceof GoMap) return value.entries.has(name) ? value.entries.get(name) : (value.zero ?? undefined);
   if (value instanceof GoStruct && value.fields.has(name)) return value.fields.get(name);
   if (value === null) throw new GoCallError(`cannot read field ${excerpt(name)} of nil`);
   throw new GoCallError(`a value of type ${typeName(value)} has no field ${excerpt(name)}`);

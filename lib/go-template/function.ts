@@ -1,6 +1,7 @@
 /** Types of the functions that templates can call, and of the context that they run in. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
+import type { ServiceSource } from './services.ts';
 import type { GoValue } from './values.ts';
 
 /** Go's types of parameters. A missing value becomes nil for `any`, and stays missing for `value`. */
@@ -33,6 +34,7 @@ export interface NameLookups {
 export interface RenderContext {
   readonly keys: KeySource;
   readonly names: NameLookups;
+  readonly services?: ServiceSource | undefined;
   readonly budget: Budget;
   /** The result of `datetime`. */
   readonly now: Date;
@@ -46,6 +48,8 @@ export interface GoFunction {
   readonly parameters: readonly Parameter[];
   /** The type of all further arguments. If absent, there can be none. */
   readonly variadic?: Parameter;
+  /** Replaces this function if its last argument is piped. */
+  readonly piped?: GoFunction;
   /** Called with arguments of the declared types. Throws GoCallError. */
   run(args: readonly GoValue[], context: RenderContext): GoValue;
 }

@@ -56,6 +56,7 @@ export class Printer {
       else this.#unsuited(value, verb);
     } else if (value instanceof GoList) this.#list(value, verb);
     else if (value instanceof GoMap) this.#map(value, verb);
+    else if (value instanceof GoStruct && value.text !== undefined) this.#string(value.text, value.text, verb);
     else if (value instanceof GoStruct) this.#struct(value, verb);
     else if (value instanceof GoComplex) this.#complex(value, verb);
     else if (value instanceof GoTime) this.#string(value.toText(), value, verb);

@@ -8,14 +8,14 @@ import type { GoFunction, KeySource, RenderContext } from './function.ts';
 import { GoList, keyPair } from './values.ts';
 
 /** Returns the value of a key. Keys are absolute, so a name without a leading slash has no value. */
-function readValue(key: ByteString, { keys, budget }: RenderContext): ByteString | undefined {
+export function readValue(key: ByteString, { keys, budget }: RenderContext): ByteString | undefined {
   if (!key.startsWith('/')) return undefined;
   const value = keys.value(byteStringToText(key));
   if (value !== undefined) budget.read(value.length);
   return value === undefined ? undefined : textToByteString(value);
 }
 
-function missing(key: ByteString): GoCallError {
+export function missingKey(key: ByteString): GoCallError {
   return new GoCallError(`key does not exist: ${byteStringToText(key)}`);
 }
 
@@ -63,7 +63,7 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
     parameters: ['string'],
     run: ([key], context) => {
       const value = readValue(key as ByteString, context);
-      if (value === undefined) throw missing(key as ByteString);
+      if (value === undefined) throw missingKey(key as ByteString);
       return keyPair(key as ByteString, value);
     },
   },
@@ -72,7 +72,7 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
     variadic: 'string',
     run: ([key, fallback], context) => {
       const value = readValue(key as ByteString, context) ?? fallback;
-      if (value === undefined) throw missing(key as ByteString);
+      if (value === undefined) throw missingKey(key as ByteString);
       return value;
     },
   },

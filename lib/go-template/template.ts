@@ -1,27 +1,22 @@
 /**
- * Go's text/template with confd's functions. A template is parsed once and rendered often. A render is synchronous,
+ * Go's text/template with the functions of confd and consul-template. A template is parsed once and rendered often. A render is synchronous,
  * reads keys only through its context, and is stopped if it costs too much (budget.ts).
  */
 import { basename } from 'node:path';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { textToByteString } from '../text/byte-text.ts';
 import { Budget } from './budget.ts';
-import { builtins } from './builtins.ts';
-import { confdFunctions, decryptingFunctions } from './confd-functions.ts';
+import { decryptingFunctions } from './confd-functions.ts';
+import { chooseFunctions, isFunction } from './dialects.ts';
 import { GoCallError } from './errors.ts';
 import { type ExecutableTemplate, Executor } from './executor.ts';
-import type { GoFunction, RenderContext } from './function.ts';
-import { INCLUDE_DEPTH_MAX, include } from './include.ts';
+import type { RenderContext } from './function.ts';
+import { INCLUDE_DEPTH_MAX } from './include.ts';
 import { parseTemplates } from './parser.ts';
-import { utilityFunctions } from './utility-functions.ts';
 import { type GoValue, keyPair } from './values.ts';
 
-const functions: ReadonlyMap<string, GoFunction> = new Map(
-  Object.entries({ ...builtins, ...utilityFunctions, ...confdFunctions, include }),
-);
-
 function missingFunction(name: string): string | undefined {
-  if (functions.has(name)) return undefined;
+  if (isFunction(name)) return undefined;
   return decryptingFunctions.has(name) ? ': PGP-encrypted values are not supported; store them as plain text' : '';
 }
 
@@ -38,8 +33,13 @@ export class GoTemplate {
    */
   constructor(file: string, source: ByteString, includes: Includes = new Map()) {
     const name = textToByteString(basename(file));
-    const templates = parseTemplates(source, { file, name, missingFunction });
-    this.#template = { file, name, source, templates, functions };
+    const called = new Set<string>();
+    const noteCall = (each: string): string | undefined => {
+      called.add(each);
+      return missingFunction(each);
+    };
+    const templates = parseTemplates(source, { file, name, missingFunction: noteCall });
+    this.#template = { file, name, source, templates, functions: chooseFunctions(file, called) };
     this.#includes = includes;
   }
 

@@ -96,7 +96,10 @@ export function nilList(type: ListType): GoList {
 export class GoMap {
   readonly entries: ReadonlyMap<ByteString, GoValue>;
   readonly isNil: boolean;
-  constructor(entries: ReadonlyMap<ByteString, GoValue>, isNil = false) {
+  /** What `index` returns for a missing key. */
+  readonly zero: GoValue;
+  constructor(entries: ReadonlyMap<ByteString, GoValue>, isNil = false, zero: GoValue = null) {
+    this.zero = zero;
     this.entries = entries;
     this.isNil = isNil;
   }
@@ -110,7 +113,10 @@ export class GoMap {
 export class GoStruct {
   readonly type: string;
   readonly fields: ReadonlyMap<string, GoValue>;
-  constructor(type: 'memkv.KVPair' | '*net.SRV', fields: ReadonlyMap<string, GoValue>) {
+  /** The printed text, for types with a String method. */
+  readonly text: ByteString | undefined;
+  constructor(type: string, fields: ReadonlyMap<string, GoValue>, text?: ByteString) {
+    this.text = text;
     this.type = type;
     this.fields = fields;
   }

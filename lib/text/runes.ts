@@ -130,3 +130,11 @@ export function toUpper(text: ByteString): ByteString {
 export function toLower(text: ByteString): ByteString {
   return isAscii(text) ? text.toLowerCase() : mapRunes(text, lowerRune);
 }
+
+/** Go's strings.TrimSpace. */
+export function trimSpace(text: string): string {
+  let [start, end] = [0, text.length];
+  while (start < end && SPACE.test(text[start]!)) start++;
+  while (end > start && SPACE.test(text[end - 1]!)) end--;
+  return text.slice(start, end);
+}

@@ -53,6 +53,7 @@ describe('--publish', () => {
       engine: 'handlebars',
       prefixes: ['/app'],
       reads: ['/app/a'],
+      services: {},
       state: 'ok',
       revision: expect.any(Number),
       renderedAt: time,

@@ -5,6 +5,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 export interface SlowLine {
   /** `127.0.0.1:port` to connect to. */
   readonly endpoint: string;
+  /** Where new connections go. */
+  target: string;
   answerDelayMs: number;
   /** Whether all data is dropped, in both directions. A connection that has lost data never delivers any again. */
   silent: boolean;
@@ -21,13 +23,13 @@ export interface SlowLine {
 
 /** `onData` sees all that is sent, in both directions. */
 export async function slowLine(target: string, onData?: (chunk: Buffer, from: net.Socket) => void): Promise<SlowLine> {
-  const [host, port] = target.split(':');
   const pairs = new Set<{ client: net.Socket; server: net.Socket }>();
   const listener = net.createServer({ allowHalfOpen: true }, (client) => {
     if (line.refuses) {
       client.destroy();
       return;
     }
+    const [host, port] = line.target.split(':');
     const server = net.connect({ host, port: Number(port), allowHalfOpen: true });
     const pair = { client, server };
     pairs.add(pair);
@@ -72,6 +74,7 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
   });
   const line: SlowLine & { answers: number } = {
     endpoint: `127.0.0.1:${(listener.address() as net.AddressInfo).port}`,
+    target,
     answerDelayMs: 0,
     silent: false,
     refuses: false,

@@ -1,0 +1,181 @@
+/** Describes for `--publish` which services a file uses, and with which instances it was last written and reloaded. */
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import {
+  type AppliedList,
+  PUBLISHED_HELD_MAX,
+  PUBLISHED_SERVICES_MAX,
+  type PublishedTemplate,
+} from '../../model/renderer-report.ts';
+import type { Instance } from '../../model/services/instance.ts';
+import { DEFAULT_PREFIXES, INSTANCE_LAYOUTS, type InstanceLayout, readInstance } from '../../model/services/layout.ts';
+import { digestInstances } from '../../model/services/list-digest.ts';
+import type { KeyTree } from '../keys/key-tree.ts';
+import type { Reads } from '../keys/reader.ts';
+import { inScope } from '../keys/scope.ts';
+import type { TemplateResource } from '../resources/template-resource.ts';
+import type { ServiceCatalog } from '../services/service-catalog.ts';
+
+/** By service. {@link ALL_SERVICES} stands for those without instances, if the template lists all. */
+export type ServiceLists = ReadonlyMap<string, AppliedList>;
+
+/** Returns the layout and service of a path in the default layouts; {@link ALL_SERVICES} for the layout itself. */
+function locate(path: string): [InstanceLayout, string] | undefined {
+  const layout = INSTANCE_LAYOUTS.find((each) => inScope(DEFAULT_PREFIXES[each], path));
+  return layout && [layout, path.split('/', 3)[2] ?? ALL_SERVICES];
+}
+
+/** A file that reads a service in two ways has applied a layout only if both agree. */
+function combine(a: AppliedList | undefined, b: AppliedList): AppliedList {
+  if (a === undefined) return b;
+  const [address, json] = INSTANCE_LAYOUTS.map((layout) => {
+    const [first, second] = [a[layout] ?? b[layout], b[layout] ?? a[layout]];
+    return first === second ? first : '';
+  });
+  return { address, json, held: [...new Set([...(a.held ?? []), ...(b.held ?? [])])] };
+}
+
+const unapplied = ({ address, json }: AppliedList): AppliedList => ({ address: address && '', json: json && '' });
+
+export class AppliedServices {
+  readonly #tree: KeyTree;
+  readonly #catalog: ServiceCatalog | undefined;
+  /** By service, until it changes: what the catalog and each layout in the tree have. */
+  readonly #lists = new Map<string, Partial<Record<InstanceLayout | 'catalog', AppliedList>>>();
+  /** The services that changed last, latest last. */
+  readonly #recent = new Set<string>();
+
+  constructor(tree: KeyTree, catalog: ServiceCatalog | undefined) {
+    this.#tree = tree;
+    this.#catalog = catalog;
+  }
+
+  /** Returns whether the key belongs to a service. */
+  noteKey(key: string): boolean {
+    const [, name] = locate(key) ?? [];
+    if (name !== undefined) this.noteService(name);
+    return name !== undefined;
+  }
+
+  noteService(name: string): void {
+    this.#lists.delete(name);
+    this.#recent.delete(name);
+    this.#recent.add(name);
+    const [oldest] = this.#recent;
+    if (this.#recent.size > PUBLISHED_SERVICES_MAX && oldest !== undefined) this.#recent.delete(oldest);
+  }
+
+  /** The present instances of the services that a render has read, as keys or through `service` (`used`). */
+  capture(resource: TemplateResource, reads: Reads, used: ReadonlySet<string>): ServiceLists {
+    const lists = new Map<string, AppliedList>();
+    const add = (name: string, list: AppliedList): void =>
+      void lists.set(name, combine(lists.get(name), resource.holds ? list : { ...list, held: undefined }));
+    const catalog = this.#catalog;
+    for (const name of new Set([...used, ...(used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [])])) {
+      add(name, catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' });
+    }
+    for (const [layout, name] of this.#findKeyUses(resource, reads)) add(name, this.#fromTree(layout, name));
+    return lists;
+  }
+
+  /** Updates the lists of a file that no change has affected, except those whose templates have yet to be told. */
+  refresh(applied: ServiceLists | undefined, current: ServiceLists): ServiceLists {
+    const lists = new Map(current);
+    for (const name of new Set([...current.keys(), ...(applied?.keys() ?? [])])) {
+      if (name === ALL_SERVICES || !this.#catalog?.isPending(name)) continue;
+      const earlier = applied?.get(name);
+      if (earlier !== undefined) lists.set(name, earlier);
+      else lists.set(name, unapplied(current.get(name) ?? {}));
+    }
+    return lists;
+  }
+
+  /** The fields of the report, for all files of a template. */
+  describe(
+    files: readonly ServiceLists[],
+  ): Pick<PublishedTemplate, 'services' | 'otherServices' | 'servicesTruncated'> {
+    const all = new Map<string, AppliedList>();
+    for (const lists of files) for (const [name, list] of lists) all.set(name, combine(all.get(name), list));
+    const otherServices = all.get(ALL_SERVICES);
+    all.delete(ALL_SERVICES);
+    // In a truncated report, a service that has lost its last instance must be named too.
+    const isTruncated = all.size > PUBLISHED_SERVICES_MAX;
+    const latest = [...this.#recent].filter(
+      (name) => name !== ALL_SERVICES && (all.has(name) || (isTruncated && otherServices)),
+    );
+    const names = [...new Set([...latest, ...all.keys()])].slice(0, PUBLISHED_SERVICES_MAX).sort();
+    return {
+      services: Object.fromEntries(names.map((name) => [name, limitHeld(all.get(name) ?? otherServices ?? {})])),
+      otherServices: otherServices && limitHeld(otherServices),
+      servicesTruncated: isTruncated || undefined,
+    };
+  }
+
+  /** Only complete directories count, because the tree has no keys outside the scopes. */
+  *#findKeyUses({ scopes, prefix }: TemplateResource, reads: Reads): Generator<[InstanceLayout, string]> {
+    const globs = [...reads.globs.values()].flatMap(({ directory, glob }) => {
+      const roots = Object.values(DEFAULT_PREFIXES).filter((root) => inScope(directory, root));
+      return [directory, ...roots.filter((root) => glob.match(`${root}/name/id`.slice(prefix.length)))];
+    });
+    // The catalog's dependencies end with a slash.
+    const paths = [...reads.names, ...globs, ...[...reads.keys].filter((key) => !key.endsWith('/'))];
+    const directories = new Map(
+      paths.flatMap((path) => [locate(path)].flatMap((use) => (use ? [[use.join('/'), use] as const] : []))),
+    );
+    for (const [layout, name] of directories.values()) {
+      const root = DEFAULT_PREFIXES[layout];
+      const children = name === ALL_SERVICES ? [...(this.#tree.node(root)?.children?.keys() ?? [])] : [];
+      const scoped =
+        name === ALL_SERVICES
+          ? scopes.filter((scope) => inScope(root, scope)).flatMap((scope) => locate(scope)?.[1] ?? [])
+          : [];
+      for (const each of new Set([name, ...children, ...scoped])) {
+        if (scopes.some((scope) => inScope(scope, each === ALL_SERVICES ? root : `${root}/${each}`)))
+          yield [layout, each];
+      }
+    }
+  }
+
+  #fromCatalog(catalog: ServiceCatalog, name: string): AppliedList {
+    const read = (): AppliedList => {
+      const records = catalog.recordsOf(name);
+      const [address, json] = INSTANCE_LAYOUTS.map((layout) =>
+        digestInstances(records.filter((record) => record.layout === layout).map(({ instance }) => instance)),
+      );
+      return { address, json, held: catalog.heldIds(name) };
+    };
+    const list = this.#cached(name, 'catalog', read);
+    return catalog.hasDetails(name) ? list : { ...list, json: undefined };
+  }
+
+  #fromTree(layout: InstanceLayout, name: string): AppliedList {
+    return this.#cached(name, layout, () => {
+      const directory = name === ALL_SERVICES ? undefined : this.#tree.node(`${DEFAULT_PREFIXES[layout]}/${name}`);
+      const instances: Instance[] = [];
+      const held: string[] = [];
+      for (const { name: id, value, isHeld } of directory?.children?.values() ?? []) {
+        const record = typeof value === 'string' ? readInstance(`${name}/${id}`, value) : undefined;
+        if (isHeld) held.push(id);
+        else if (!(record instanceof InvalidRecord) && record?.layout === layout) instances.push(record.instance);
+      }
+      return { [layout]: digestInstances(instances), held };
+    });
+  }
+
+  #cached(name: string, source: InstanceLayout | 'catalog', read: () => AppliedList): AppliedList {
+    const lists = this.#lists.get(name) ?? {};
+    this.#lists.set(name, lists);
+    lists[source] ??= read();
+    return lists[source];
+  }
+}
+
+/** The lists of a file that is not up to date: what it has applied, and the services that it has begun to use. */
+export function withUnapplied(applied: ServiceLists | undefined, current: ServiceLists): ServiceLists {
+  return new Map([...[...current].map(([name, list]) => [name, unapplied(list)] as const), ...(applied ?? [])]);
+}
+
+function limitHeld({ address, json, held = [] }: AppliedList): AppliedList {
+  const named = held.length === 0 ? undefined : held.toSorted().slice(0, PUBLISHED_HELD_MAX);
+  return { address, json, held: named, heldTruncated: held.length > PUBLISHED_HELD_MAX || undefined };
+}

@@ -1,0 +1,42 @@
+/** Paces the renders that services cause, so that a burst of additions shares a reload and a removal never waits. */
+
+/** The minimum time between a notification and a later one that only adds instances. */
+export const ADDITION_INTERVAL_MS = 1_000;
+
+export class ChangePacer {
+  readonly #notify: (names: readonly string[]) => void;
+  /** At most one entry per service. */
+  readonly #pending = new Set<string>();
+  #lastMs = Number.NEGATIVE_INFINITY;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(notify: (names: readonly string[]) => void) {
+    this.#notify = notify;
+  }
+
+  isPending(name: string): boolean {
+    return this.#pending.has(name);
+  }
+
+  /** An urgent change takes the waiting ones along. */
+  add(names: Iterable<string>, isUrgent: boolean): void {
+    for (const name of names) this.#pending.add(name);
+    if (this.#pending.size === 0) return;
+    const waitMs = this.#lastMs + ADDITION_INTERVAL_MS - performance.now();
+    if (isUrgent || waitMs <= 0) this.#flush();
+    else this.#timer ??= setTimeout(() => this.#flush(), waitMs);
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #flush(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#lastMs = performance.now();
+    const names = [...this.#pending];
+    this.#pending.clear();
+    this.#notify(names);
+  }
+}

@@ -1,0 +1,317 @@
+/** The instances behind `service` and `services`. Follows a service from the first time that a template asks for it. */
+import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
+import type { HoldStatus } from '../../client/holds/report.ts';
+import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
+import type { MirrorClient } from '../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../client/mirror/report.ts';
+import { SkippedKeys } from '../../client/skipped-keys.ts';
+import type { RosterError } from '../../core/errors.ts';
+import { GoCallError } from '../../lib/go-template/errors.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
+import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
+import type { CatalogInstance, TrackedInstance } from '../../model/holds/tracked-instance.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import type { InstanceRecord } from '../../model/services/layout.ts';
+import { Activity } from '../keys/activity.ts';
+import { ChangePacer } from './change-pacer.ts';
+import { type FeedParts, formatDirectory, ServiceFeed } from './service-feed.ts';
+
+/** Limit on the services that have watches of their own. */
+export const FOLLOWED_SERVICES_MAX = 10_000;
+
+export interface ServiceOrigin {
+  readonly client: MirrorClient;
+  readonly hold?: HoldOptions | undefined;
+}
+
+export interface CatalogListener {
+  /** Called at once for each change. */
+  onTouch(name: string): void;
+  /** Called when templates must run again. {@link ALL_SERVICES} stands for the names and tags of all services. */
+  onChange(names: readonly string[]): void;
+}
+
+export class ServiceCatalog {
+  readonly #log: Logger;
+  readonly #listener: CatalogListener;
+  readonly #tracker: FreshnessTracker;
+  readonly #reader: CatalogReader;
+  readonly #parts: FeedParts;
+  readonly #pacer: ChangePacer;
+  readonly #activity = new Activity();
+  readonly #requested = new Set<string>();
+  readonly #feeds = new Map<string, ServiceFeed>();
+  /** The feeds that templates can use, with the access that they were last told about. */
+  readonly #ready = new Map<ServiceFeed, string>();
+  readonly #verifying = new Set<ServiceFeed>();
+  readonly #closing = new Set<Promise<void>>();
+  /** The services that have had an `address` record, so that an empty list is not due to a denied `json` layout. */
+  readonly #seen = new Set<string>();
+  /** The sorted tags of each service, as JSON. */
+  readonly #summaries = new Map<string, string>();
+  /** The records that a restore or rebuild has lost. */
+  readonly #lost = new WeakSet<InstanceRecord>();
+  #loading: Promise<unknown> | undefined;
+  #failure: RosterError | undefined;
+  #givesUp = false;
+  #hasWarned = false;
+  #isClosed = false;
+
+  constructor({ client, hold = {} }: ServiceOrigin, log: Logger, listener: CatalogListener) {
+    this.#log = log;
+    this.#listener = listener;
+    const tracker = trackFreshness('catalog', log);
+    this.#tracker = tracker;
+    const guardMs = Math.min(GUARD_MS, hold.maxMs ?? GUARD_MS);
+    const onChange = (settled: Settled): void => this.#publish(settled);
+    this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, guardMs, onChange });
+    void this.#reader.demand();
+    this.#pacer = new ChangePacer((names) => listener.onChange(names));
+    this.#parts = {
+      client,
+      tracker,
+      reader: this.#reader,
+      skipped: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
+      supplies: (feed, name) => (this.#feeds.get(name) ?? this.#feeds.get(ALL_SERVICES)) === feed,
+      onUpdate: (feed) => this.#update(feed),
+      onLost: (tracked) => {
+        // Otherwise, a saved instance without a marker would count as removed while the renderer was stopped.
+        tracked.isFromDisk = false;
+        for (const record of tracked.records) this.#lost.add(record);
+      },
+      onError: (error) => {
+        if (this.#givesUp && !this.#isLoaded) this.#failure = error;
+        this.#activity.tell();
+      },
+    };
+  }
+
+  /** Undefined while no template uses services. */
+  get freshness(): Freshness | undefined {
+    return this.#feeds.size === 0 ? undefined : this.#tracker.freshness;
+  }
+
+  get holds(): HoldStatus[] {
+    return this.#reader.holds;
+  }
+
+  /** After {@link stopRetrying}: why a service could not be loaded. */
+  get failure(): RosterError | undefined {
+    return this.#failure;
+  }
+
+  /** For a single run: {@link load} ends at the first error. */
+  stopRetrying(): void {
+    this.#givesUp = true;
+  }
+
+  /** Returns false if the service has to be loaded first. Throws if a template must not use it. */
+  request(name: string): boolean {
+    const feed = this.#feedOf(name);
+    if (feed === undefined || !this.#ready.has(feed)) {
+      if (this.#failure !== undefined) throw new GoCallError(`cannot read the services: ${this.#failure.message}`);
+      if (feed === undefined && this.#feeds.size + this.#requested.size >= FOLLOWED_SERVICES_MAX) {
+        throw new GoCallError(`templates are limited to ${FOLLOWED_SERVICES_MAX} services`);
+      }
+      if (feed === undefined) this.#requested.add(name);
+      return false;
+    }
+    if (feed.access.address === 'denied') throw denied(formatDirectory('address', name), 'cannot list the instances');
+    const isSeen = name === ALL_SERVICES ? this.#seen.size > 0 : this.#seen.has(name);
+    if (!isSeen) this.expectDetails(name, 'cannot confirm that there are no instances');
+    return true;
+  }
+
+  /** Throws unless the `json` layout is readable. */
+  expectDetails(name: string, problem: string): void {
+    if (!this.hasDetails(name)) throw denied(formatDirectory('json', name), problem);
+  }
+
+  hasDetails(name: string): boolean {
+    return this.#feedOf(name)?.access.json === 'listed';
+  }
+
+  isReady(name: string): boolean {
+    const feed = this.#feedOf(name);
+    return feed !== undefined && this.#ready.has(feed);
+  }
+
+  /** Whether the service has a change that templates have not been told about. */
+  isPending(name: string): boolean {
+    return this.#pacer.isPending(name);
+  }
+
+  /** Resolves when all requested services are loaded, or when `signal` fires. */
+  async load(signal: AbortSignal): Promise<void> {
+    this.#loading ??= this.#reader.load(() => true).then(() => this.#publish(this.#reader.settle()));
+    await this.#loading;
+    if (this.#isClosed) return;
+    for (const name of this.#requested)
+      if (!this.#feeds.has(name)) this.#feeds.set(name, new ServiceFeed(name, this.#parts));
+    this.#requested.clear();
+    while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next(signal);
+  }
+
+  /** The registered instances in any state, followed by the held ones that fill the list of this filter. */
+  select(name: string, filter?: InstanceFilter): CatalogInstance[] {
+    const list = this.#listOf(name);
+    if (list === undefined) return [];
+    // Without a marker, only the guard keeps a restore from emptying the list.
+    const lost = list.guarded(filter).filter(({ id, held }) => held && this.#isLost(list, id));
+    return [...new Set([...list.select(filter), ...lost])];
+  }
+
+  /** The IDs of the missing instances that any filter may select. */
+  heldIds(name: string): string[] {
+    const list = this.#listOf(name);
+    if (list === undefined) return [];
+    const held = new Set<TrackedInstance>(list.held.filter(({ absence }) => absence.isListed));
+    const isKept = (id: string, tracked: TrackedInstance): boolean =>
+      held.has(tracked) || (tracked.absence?.phase === 'new' && this.#isLost(list, id));
+    return [...list.instances].filter(([id, tracked]) => isKept(id, tracked)).map(([id]) => id);
+  }
+
+  /** The records that the store has, before they are merged. */
+  recordsOf(name: string): InstanceRecord[] {
+    return [...(this.#listOf(name)?.instances.values() ?? [])].flatMap(({ records }) => records);
+  }
+
+  names(): string[] {
+    return this.#reader.state.lists().map(({ name }) => name);
+  }
+
+  /** Forgets the services that no template has read. */
+  retain(used: ReadonlySet<string>): void {
+    if (!this.#isLoaded || this.#requested.size > 0) return;
+    const all = this.#feeds.get(ALL_SERVICES);
+    // The feed of all services skips those that have their own, so they can only end together.
+    if (all !== undefined && [...used].some((name) => this.#feedOf(name) === all)) return;
+    for (const [name, feed] of this.#feeds) {
+      if (used.has(name)) continue;
+      this.#feeds.delete(name);
+      this.#ready.delete(feed);
+      const closing = feed.close().finally(() => this.#closing.delete(closing));
+      this.#closing.add(closing);
+    }
+    const { state } = this.#reader;
+    for (const list of state.lists()) {
+      if (!used.has(list.name)) for (const tracked of list.instances.values()) state.release(list, tracked);
+    }
+    this.#publish(this.#reader.settle());
+    for (const name of this.#seen) if (!used.has(name)) this.#seen.delete(name);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#pacer.close();
+    this.#tracker.close();
+    await this.#loading;
+    // The reader saves the time of the last confirmation, which the feeds take with them.
+    await Promise.all([
+      this.#reader.close(),
+      ...[...this.#feeds.values()].map((feed) => feed.close()),
+      ...this.#closing,
+    ]);
+  }
+
+  get #isLoaded(): boolean {
+    return this.#ready.size === this.#feeds.size;
+  }
+
+  #feedOf(name: string): ServiceFeed | undefined {
+    const all = this.#feeds.get(ALL_SERVICES);
+    // A user may be allowed to read one service although the whole prefix is denied.
+    const isComplete = all?.access.address === 'listed' && all.access.json === 'listed';
+    return this.#feeds.get(name) ?? (isComplete ? all : undefined);
+  }
+
+  #listOf(name: string): InstanceList | undefined {
+    return name === ALL_SERVICES ? undefined : this.#reader.state.lists(name)[0];
+  }
+
+  #isLost(list: InstanceList, id: string): boolean {
+    const tracked = list.instances.get(id);
+    return tracked !== undefined && this.#lost.has(tracked.record);
+  }
+
+  #update(feed: ServiceFeed): void {
+    this.#parts.skipped.flush();
+    if (!feed.isAnswered) return;
+    this.#publish(this.#reader.settle());
+    const { address, json } = feed.access;
+    if (address === 'listed' && json === 'denied') this.#warnOfDenial(feed);
+    const told = this.#ready.get(feed);
+    if (told === undefined) void this.#verify(feed);
+    else if (told !== `${address} ${json}`) {
+      this.#ready.set(feed, `${address} ${json}`);
+      for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
+      this.#pacer.add([feed.name], true);
+    }
+  }
+
+  /** A saved instance that is missing from the first list may have been removed, or may be dead by now. */
+  async #verify(feed: ServiceFeed): Promise<void> {
+    if (this.#verifying.has(feed)) return;
+    this.#verifying.add(feed);
+    await this.#reader.verified(this.#reader.state.lists(feed.name));
+    this.#verifying.delete(feed);
+    this.#ready.set(feed, `${feed.access.address} ${feed.access.json}`);
+    for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
+    this.#activity.tell();
+  }
+
+  #publish({ lists, changes }: Settled): void {
+    if (this.#isClosed) return;
+    const names = new Set<string>();
+    let isUrgent = changes.some(isRemoval);
+    for (const list of lists) {
+      const { name, instances } = list;
+      this.#listener.onTouch(name);
+      const serving = [...instances.values()].filter(({ isServing }) => isServing).length;
+      if (!this.hasDetails(name) && [...instances.values()].some(hasAddressRecord)) this.#seen.add(name);
+      if (this.#updateSummary(list) && this.isReady(ALL_SERVICES)) names.add(ALL_SERVICES);
+      if (!this.isReady(name)) continue;
+      names.add(name);
+      // The first instance ends an outage, and any instance can displace a held one.
+      isUrgent ||= list.held.length > 0 || (serving === 1 && changes.some(([, after]) => after?.name === name));
+    }
+    this.#pacer.add(names, isUrgent);
+  }
+
+  /** Returns whether `services` has a different entry for the list. */
+  #updateSummary(list: InstanceList): boolean {
+    const instances = this.select(list.name);
+    const tags = [...new Set(instances.flatMap((instance) => instance.tags))].sort();
+    const summary = instances.length === 0 ? undefined : JSON.stringify([tags, instances.every(({ held }) => held)]);
+    if (summary === this.#summaries.get(list.name)) return false;
+    if (summary === undefined) this.#summaries.delete(list.name);
+    else this.#summaries.set(list.name, summary);
+    return true;
+  }
+
+  #warnOfDenial({ name }: ServiceFeed): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    const reason = `permission denied: the user needs read permission on ${formatDirectory('json', name)}`;
+    this.#log.warn({ reason }, 'templates see only healthy instances, without their tags, weights or attributes');
+  }
+}
+
+const hasAddressRecord = ({ lastRecords }: TrackedInstance): boolean =>
+  lastRecords.some(({ layout }) => layout === 'address');
+
+const denied = (directory: string, problem: string): GoCallError =>
+  new GoCallError(`${problem}: permission denied; grant read permission on ${directory}`);
+
+/** Whether a template may have to drop the instance. Its document can follow its address, which takes nothing away. */
+function isRemoval([before, after]: InstanceChange): boolean {
+  if (before === undefined) return false;
+  // A template that fails open lists unhealthy instances.
+  if (!isUsable(before)) return before.state === 'failing' && after?.state !== 'up' && after?.state !== 'failing';
+  if (after === undefined || !isUsable(after) || after.held || after.weight < before.weight) return true;
+  const losesTag = before.tags.some((tag) => !after.tags.includes(tag));
+  const losesAttribute = Object.entries(before.attrs).some(([name, value]) => after.attrs[name] !== value);
+  return before.ip !== after.ip || before.port !== after.port || losesTag || losesAttribute;
+}

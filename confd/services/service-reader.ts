@@ -1,0 +1,86 @@
+/** The services that one synchronous render can read. A service that is not loaded yet is empty, and the render is repeated. */
+
+import { GoCallError } from '../../lib/go-template/errors.ts';
+import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
+import { compareText, sortText } from '../../lib/text/go-path.ts';
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
+import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
+import { formatEndpoint, type Instance, readWeightAttribute } from '../../model/services/instance.ts';
+import type { Reader } from '../keys/reader.ts';
+import type { ServiceCatalog } from './service-catalog.ts';
+import { formatDirectory } from './service-feed.ts';
+
+/** What a render depends on when it uses a service. It ends with a slash, so no key in the tree equals it. */
+export const dependencyOf = (name: string): string => formatDirectory('address', name);
+
+export class ServiceReader implements ServiceSource {
+  /** The names that the render has asked for, and {@link ALL_SERVICES} for `services`. */
+  readonly used = new Set<string>();
+  readonly #catalog: ServiceCatalog | undefined;
+  readonly #keys: Reader;
+  readonly #seesHeld: boolean;
+  readonly #mayLoad: boolean;
+  #isIncomplete = false;
+
+  /** `keys` records the dependencies. Without `mayLoad`, the render sees only the services that others have loaded. */
+  constructor(catalog: ServiceCatalog | undefined, keys: Reader, seesHeld: boolean, mayLoad = true) {
+    this.#catalog = catalog;
+    this.#keys = keys;
+    this.#seesHeld = seesHeld;
+    this.#mayLoad = mayLoad;
+  }
+
+  get isIncomplete(): boolean {
+    return this.#isIncomplete;
+  }
+
+  instances({ name, tags, attrs, states }: ServiceQuery): ServiceInstance[] {
+    if (name.includes('/')) throw new GoCallError('a service name cannot contain "/"');
+    const catalog = name === '' ? undefined : this.#open(name);
+    if (catalog === undefined) return [];
+    if (tags.length + attrs.length > 0) catalog.expectDetails(name, 'cannot filter the instances');
+    const matches = (instance: Instance): boolean =>
+      tags.every((tag) => instance.tags.includes(tag)) &&
+      attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
+    return catalog
+      .select(name, matches)
+      .filter(({ held }) => this.#seesHeld || !held)
+      .map(toServiceInstance)
+      .filter(({ state, status }) => states.some((wanted) => [state, status, 'any'].includes(wanted)))
+      .sort((a, b) => compareText(a.id, b.id));
+  }
+
+  summaries(): ServiceSummary[] {
+    const catalog = this.#open(ALL_SERVICES);
+    if (catalog === undefined) return [];
+    return sortText(catalog.names()).flatMap((name) => {
+      const instances = catalog.select(name).filter(({ held }) => this.#seesHeld || !held);
+      return instances.length === 0
+        ? []
+        : { name, tags: sortText([...new Set(instances.flatMap(({ tags }) => tags))]) };
+    });
+  }
+
+  #open(name: string): ServiceCatalog | undefined {
+    const catalog = this.#catalog;
+    if (catalog === undefined) throw new GoCallError('services require the etcdv3 backend; add it to --backend');
+    this.used.add(name);
+    this.#keys.dependOn(dependencyOf(name));
+    if (this.#mayLoad ? catalog.request(name) : catalog.isReady(name)) return catalog;
+    this.#isIncomplete = true;
+    return undefined;
+  }
+}
+
+function toServiceInstance(instance: CatalogInstance): ServiceInstance {
+  const { id, name, ip, port, protocol, state, tags, attrs, node = ip, held = false } = instance;
+  // The store has weight 0 while an instance is not up, which would defeat a template that fails open.
+  const weight = state === 'up' ? instance.weight : readWeightAttribute(attrs);
+  const [endpoint, zone, status] = [formatEndpoint(instance), attrs.zone ?? '', toConsulStatus(instance)];
+  return { id, name, node, ip, port, protocol, endpoint, weight, zone, tags, attrs, state, status, held };
+}
+
+function toConsulStatus({ state, host }: Instance): string {
+  if (state === 'up') return host?.checks.some(({ status }) => status === 'warning') ? 'warning' : 'passing';
+  return state === 'draining' || state === 'maintenance' ? 'maintenance' : 'critical';
+}

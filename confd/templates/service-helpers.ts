@@ -1,0 +1,37 @@
+/** `service` and `services` for Handlebars templates. */
+import { GoCallError } from '../../lib/go-template/errors.ts';
+import { hasPort, type ServiceFilter, type ServiceSource, toServiceQuery } from '../../lib/go-template/services.ts';
+import { renderBudget } from './render-budget.ts';
+import { bareRecord, HelperError, textArgument } from './text-helpers.ts';
+
+/** Steps for the conversion of one instance. */
+const INSTANCE_STEPS = 8;
+
+function read<T>(name: string, source: ServiceSource | undefined, run: (source: ServiceSource) => T): T {
+  if (source === undefined) throw new HelperError(`${name}: services are not available here`);
+  try {
+    return run(source);
+  } catch (error) {
+    throw error instanceof GoCallError ? new HelperError(`${name}: ${error.message}`) : error;
+  }
+}
+
+/** `hash` has the filters, each with a value or a list of values. */
+export function listInstances(source: ServiceSource | undefined, name: unknown, hash: object): object[] {
+  const filters = Object.entries(hash).flatMap(([filter, values]: [string, unknown]) =>
+    [values].flat().map((value): ServiceFilter => [filter, textArgument('service', value)]),
+  );
+  const all = read('service', source, (services) =>
+    services.instances(toServiceQuery(textArgument('service', name), filters)),
+  );
+  renderBudget().spend(all.length * INSTANCE_STEPS);
+  return all
+    .filter(hasPort)
+    .map((instance) => bareRecord(Object.entries({ ...instance, attrs: bareRecord(Object.entries(instance.attrs)) })));
+}
+
+export function listServices(source: ServiceSource | undefined): string[] {
+  const names = read('services', source, (services) => services.summaries()).map(({ name }) => name);
+  renderBudget().items(names.length);
+  return names;
+}

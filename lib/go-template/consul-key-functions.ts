@@ -1,0 +1,108 @@
+/** consul-template's functions that read keys. Its keys have no leading slash. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText, textToByteString } from '../text/byte-text.ts';
+import { GoCallError } from './errors.ts';
+import type { GoFunction, RenderContext } from './function.ts';
+import { missingKey, readValue } from './store-functions.ts';
+import { GoList, GoMap, GoStruct, type GoValue } from './values.ts';
+
+/** Returns '' for the root, or `/a/b`. */
+const toPath = (key: GoValue): ByteString => `/${key as ByteString}`.replace(/^\/+/, '/').replace(/\/+$/, '');
+
+const keyPair = (path: GoValue, key: ByteString, value: GoValue): GoStruct =>
+  new GoStruct('*dependency.KeyPair', new Map(Object.entries({ Path: path, Key: key, Value: value })));
+
+function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext): GoList {
+  const root = toPath(prefix);
+  const found: [ByteString, ByteString][] = [];
+  const directories = prefix === '' ? [] : [root];
+  for (const directory of directories) {
+    const names = context.keys.list(byteStringToText(directory), false);
+    context.budget.spend(names.length + 1);
+    for (const name of names) {
+      const path = `${directory}/${textToByteString(name)}`;
+      const value = readValue(path, context);
+      if (value !== undefined) found.push([path, value]);
+      if (isRecursive) directories.push(path);
+    }
+  }
+  found.sort(([a], [b]) => (a < b ? -1 : 1));
+  return new GoList(
+    '[]interface {}',
+    found.map(([path, value]) => keyPair(path.slice(1), path.slice(root.length + 1), value)),
+  );
+}
+
+/** Where consul-template would wait for keys, the render fails, which also leaves the file unchanged. */
+function defineList(isRecursive: boolean, mayBeEmpty: boolean): GoFunction {
+  return {
+    parameters: ['string'],
+    run: ([prefix], context) => {
+      const pairs = readPairs(prefix, isRecursive, context);
+      if (pairs.length === 0 && !mayBeEmpty)
+        throw new GoCallError(`no keys under ${byteStringToText(toPath(prefix))}/`);
+      return pairs;
+    },
+  };
+}
+
+/** Returns the segments of each pair's key, and the pair's fields. */
+function splitPairs(pairs: GoValue, { budget }: RenderContext): [ByteString[], GoStruct['fields']][] {
+  const items = pairs instanceof GoList ? pairs.toArray() : [pairs];
+  budget.spend(items.length);
+  return items.map((pair) => {
+    if (!(pair instanceof GoStruct && pair.type === '*dependency.KeyPair')) {
+      throw new GoCallError('expected the result of ls or tree');
+    }
+    return [(pair.fields.get('Key') as ByteString).split('/'), pair.fields];
+  });
+}
+
+/** Finds or adds the map with that name. */
+function childOf(parent: Map<ByteString, GoValue>, name: ByteString): Map<ByteString, GoValue> {
+  const child = parent.get(name) ?? new GoMap(new Map());
+  if (!(child instanceof GoMap)) throw new GoCallError('a key has both a value and keys under it');
+  parent.set(name, child);
+  return child.entries as Map<ByteString, GoValue>;
+}
+
+function explode([pairs]: readonly GoValue[], context: RenderContext): GoMap {
+  const root = new Map<ByteString, GoValue>();
+  for (const [segments, fields] of splitPairs(pairs, context)) {
+    const name = segments.pop() ?? '';
+    segments.reduce(childOf, root).set(name, fields.get('Value'));
+  }
+  return new GoMap(root);
+}
+
+function byKey([pairs]: readonly GoValue[], context: RenderContext): GoMap {
+  const root = new Map<ByteString, GoValue>();
+  for (const [[top = '', ...rest], fields] of splitPairs(pairs, context)) {
+    const key = rest.join('/');
+    if (key !== '') childOf(root, top).set(key, keyPair(fields.get('Path'), key, fields.get('Value')));
+  }
+  return new GoMap(root);
+}
+
+export const consulLs = defineList(false, true);
+
+export const consulKeyFunctions: Readonly<Record<string, GoFunction>> = {
+  key: {
+    parameters: ['string'],
+    run: ([key], context) => {
+      const value = key === '' ? '' : readValue(toPath(key), context);
+      if (value === undefined) throw missingKey(toPath(key));
+      return value;
+    },
+  },
+  keyOrDefault: {
+    parameters: ['string', 'string'],
+    run: ([key, fallback], context) => readValue(toPath(key), context) || fallback,
+  },
+  keyExists: { parameters: ['string'], run: ([key], context) => readValue(toPath(key), context) !== undefined },
+  tree: defineList(true, true),
+  safeLs: defineList(false, false),
+  safeTree: defineList(true, false),
+  explode: { parameters: ['any'], run: explode },
+  byKey: { parameters: ['any'], run: byKey },
+};

@@ -1,0 +1,77 @@
+/**
+ * The functions of a template. confd and consul-template give some names different meanings. A template that calls only
+ * confd's functions keeps confd's meanings, whatever its file name.
+ */
+import { asParameter } from './arguments.ts';
+import { builtins } from './builtins.ts';
+import { confdFunctions } from './confd-functions.ts';
+import { consulHelpers, consulVariants } from './consul-helpers.ts';
+import { consulKeyFunctions, consulLs } from './consul-key-functions.ts';
+import type { GoFunction } from './function.ts';
+import { include } from './include.ts';
+import { scratch } from './scratch.ts';
+import { consulService, serviceFunctions } from './service-functions.ts';
+import { utilityFunctions } from './utility-functions.ts';
+import { GoList, type GoValue } from './values.ts';
+
+type Functions = Readonly<Record<string, GoFunction>>;
+
+/** Calls the function that `choose` picks for the arguments, and otherwise `usual`. */
+function overload(usual: GoFunction, choose: (args: readonly GoValue[]) => GoFunction | false): GoFunction {
+  return {
+    parameters: usual.parameters.map(() => 'value'),
+    run: (args, context) => {
+      const { parameters, run } = choose(args) || usual;
+      return run(
+        parameters.map((type, index) => asParameter(args[index], type)),
+        context,
+      );
+    },
+  };
+}
+
+const confd: Functions = { ...builtins, ...utilityFunctions, ...confdFunctions, include };
+const added: Functions = { ...serviceFunctions, ...consulKeyFunctions, ...consulHelpers, scratch };
+const consul: Functions = { ...confd, ...added, ...consulVariants, service: consulService, ls: consulLs };
+
+/** Picks consul-template's version where confd's would reject the arguments or make no sense of them. */
+const mixed: Functions = {
+  ...confd,
+  ...added,
+  ...Object.fromEntries(
+    ['split', 'regexReplaceAll', 'trimPrefix', 'trimSuffix'].map((name) => [
+      name,
+      { ...confd[name]!, piped: consul[name]! },
+    ]),
+  ),
+  contains: {
+    ...overload(confd.contains!, ([a, b]) => (a instanceof GoList ? added.in! : b instanceof GoList && added.has!)),
+    piped: added.has!,
+  },
+  join: overload(confd.join!, ([first]) => typeof first === 'string' && consul.join!),
+  ls: overload(confd.ls!, ([path]) => typeof path === 'string' && !path.startsWith('/') && consulLs),
+};
+
+const released: Functions = {
+  ...confd,
+  contains: overload(confd.contains!, ([a]) => a instanceof GoList && added.in!),
+};
+
+const toMap = (functions: Functions): ReadonlyMap<string, GoFunction> => new Map(Object.entries(functions));
+const DIALECTS = {
+  confd: toMap(released),
+  // confd finds nothing at a relative path.
+  confdWithPairs: toMap({ ...released, ls: mixed.ls! }),
+  mixed: toMap(mixed),
+  consul: toMap(consul),
+};
+
+export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);
+
+/** `called` are the names of the functions in the template. */
+export function chooseFunctions(file: string, called: ReadonlySet<string>): ReadonlyMap<string, GoFunction> {
+  const readsLikeConfd = ['get', 'gets', 'getv', 'getvs', 'exists', 'lsdir'].some((name) => called.has(name));
+  const isConsul = file.endsWith('.ctmpl') && !readsLikeConfd;
+  if ([...called].some((name) => Object.hasOwn(added, name))) return isConsul ? DIALECTS.consul : DIALECTS.mixed;
+  return isConsul ? DIALECTS.confdWithPairs : DIALECTS.confd;
+}

@@ -1,0 +1,78 @@
+/** consul-template's `scratch`, which keeps values for the rest of a render. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { Budget } from './budget.ts';
+import { GoCallError } from './errors.ts';
+import type { GoFunction, Parameter } from './function.ts';
+import { GoList, GoMap, GoStruct, type GoValue } from './values.ts';
+
+type Values = Map<ByteString, GoValue>;
+
+function mapAt(values: Values, key: GoValue): Values {
+  const found = values.get(key as ByteString) ?? new GoMap(new Map());
+  if (!(found instanceof GoMap)) throw new GoCallError('the scratch value is not a map');
+  return found.entries as Values;
+}
+
+/** With `keepsOld`, an existing value wins. */
+function set(values: Values, key: GoValue, value: GoValue, keepsOld = false): string {
+  if (!keepsOld || !values.has(key as ByteString)) values.set(key as ByteString, value);
+  return '';
+}
+
+/** Copies the map before adding a list or map, so that it cannot come to contain itself. */
+function setInMap(values: Values, [key, name, value]: readonly GoValue[], budget: Budget, keepsOld = false): string {
+  const entries = mapAt(values, key);
+  const isShared = typeof value === 'object' && value !== null && !(value instanceof GoStruct);
+  if (isShared) budget.spend(entries.size);
+  const own = isShared ? new Map(entries) : entries;
+  set(own, name, value, keepsOld);
+  return set(values, key, new GoMap(own));
+}
+
+type Method = readonly [Parameter[], (values: Values, args: readonly GoValue[], budget: Budget) => GoValue];
+
+const METHODS: Readonly<Record<string, Method>> = {
+  Key: [['string'], (values, [key]) => values.has(key as ByteString)],
+  Get: [['string'], (values, [key]) => values.get(key as ByteString) ?? null],
+  Set: [['string', 'any'], (values, [key, value]) => set(values, key, value)],
+  SetX: [['string', 'any'], (values, [key, value]) => set(values, key, value, true)],
+  MapSet: [['string', 'string', 'any'], setInMap],
+  MapSetX: [['string', 'string', 'any'], (values, args, budget) => setInMap(values, args, budget, true)],
+  MapValues: [
+    ['string'],
+    (values, [key], budget) => {
+      const map = new GoMap(mapAt(values, key));
+      budget.items(map.entries.size);
+      return new GoList(
+        '[]interface {}',
+        map.sortedKeys().map((name) => map.entries.get(name)),
+      );
+    },
+  ],
+};
+
+export class Scratch extends GoStruct {
+  readonly #values: Values = new Map();
+
+  constructor() {
+    super('*template.Scratch', new Map());
+  }
+
+  method(name: ByteString): GoFunction | undefined {
+    if (!Object.hasOwn(METHODS, name)) return undefined;
+    const [parameters, run] = METHODS[name]!;
+    return { parameters, run: (args, { budget }) => run(this.#values, args, budget) };
+  }
+}
+
+/** A budget lasts for exactly one render. */
+const byRender = new WeakMap<Budget, Scratch>();
+
+export const scratch: GoFunction = {
+  parameters: [],
+  run: (_args, { budget }) => {
+    const found = byRender.get(budget) ?? new Scratch();
+    byRender.set(budget, found);
+    return found;
+  },
+};

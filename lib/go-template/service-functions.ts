@@ -1,0 +1,124 @@
+/** `service` and `services` for Go templates, with consul-template's queries and fields as well as Roster's. */
+import type { ByteString } from '../../core/util/bytes.ts';
+import { byteStringToText, textToByteString } from '../text/byte-text.ts';
+import { compareText } from '../text/go-path.ts';
+import { GoCallError } from './errors.ts';
+import type { GoFunction, RenderContext } from './function.ts';
+import {
+  hasPort,
+  type ServiceFilter,
+  type ServiceInstance,
+  type ServiceQuery,
+  type ServiceSource,
+  splitAssignment,
+  toServiceQuery,
+} from './services.ts';
+import { GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
+
+/** The only datacenter of Roster's Consul API. */
+const DATACENTER = 'dc1';
+/** Steps for the conversion of one instance. */
+const INSTANCE_STEPS = 8;
+
+function sourceOf({ services }: RenderContext): ServiceSource {
+  if (services === undefined) throw new GoCallError('services are not available here');
+  return services;
+}
+
+function expectLocal(datacenter: string | undefined): void {
+  if (datacenter !== undefined && datacenter !== DATACENTER) {
+    throw new GoCallError(`other datacenters are not supported; remove the @ suffix or use @${DATACENTER}`);
+  }
+}
+
+/** Parses `[TAG.]NAME[@DATACENTER][~NEAR][|STATES]`. With a `tag=` filter, dots belong to the name. */
+function parseQuery([first, ...others]: readonly GoValue[], defaultState: string): ServiceQuery {
+  const filters = others.map((arg): ServiceFilter => {
+    const text = byteStringToText(arg as ByteString);
+    return splitAssignment(text) ?? ['state', text];
+  });
+  if (first instanceof GoStruct && first.text !== undefined) {
+    return toServiceQuery(byteStringToText(first.text), filters, defaultState);
+  }
+  if (typeof first !== 'string') throw new GoCallError(`expected a name, but the value is of type ${typeName(first)}`);
+  const [, path, datacenter, states = ''] =
+    /^([^@~|?]*)(?:@([^~|?]*))?(?:~[^|?]*)?(?:\|(.*))?$/s.exec(byteStringToText(first)) ?? [];
+  if (path === undefined) throw new GoCallError('namespaces, partitions and peers are not supported');
+  expectLocal(datacenter);
+  const dot = filters.some(([name]) => name === 'tag') ? -1 : path.lastIndexOf('.');
+  filters.push(['tag', path.slice(0, Math.max(dot, 0))], ['state', states]);
+  return toServiceQuery(path.slice(dot + 1), filters, defaultState);
+}
+
+const toTags = (tags: readonly string[]): GoList => new GoList('[]string', tags.map(textToByteString).sort());
+
+function toStringMap(entries: Readonly<Record<string, string>>): GoMap {
+  const pairs = Object.entries(entries).map(
+    ([name, value]) => [textToByteString(name), textToByteString(value)] as const,
+  );
+  return new GoMap(new Map(pairs), false, '');
+}
+
+function toStruct(instance: ServiceInstance): GoStruct {
+  const { ip, endpoint, protocol, state, status, held } = instance;
+  const [weight, attrs] = [BigInt(instance.weight), toStringMap(instance.attrs)];
+  const fields: Record<string, GoValue> = {
+    ID: textToByteString(instance.id),
+    Name: textToByteString(instance.name),
+    Node: textToByteString(instance.node),
+    IP: ip,
+    Port: BigInt(instance.port),
+    Protocol: protocol,
+    Endpoint: endpoint,
+    Weight: weight,
+    Zone: textToByteString(instance.zone),
+    Tags: toTags(instance.tags),
+    Attrs: attrs,
+    State: state,
+    Held: held,
+    Address: ip,
+    NodeAddress: ip,
+    NodeMeta: toStringMap({}),
+    NodeTaggedAddresses: toStringMap({ lan: ip, wan: ip }),
+    ServiceMeta: attrs,
+    Status: status,
+    Weights: new GoStruct('api.AgentWeights', new Map(Object.entries({ Passing: weight, Warning: 1n }))),
+  };
+  return new GoStruct('*dependency.HealthService', new Map(Object.entries(fields)));
+}
+
+function defineService(
+  defaultState: string,
+  arrange: (all: readonly ServiceInstance[]) => ServiceInstance[],
+): GoFunction {
+  return {
+    parameters: ['any'],
+    variadic: 'string',
+    run: (args, context) => {
+      const instances = arrange(sourceOf(context).instances(parseQuery(args, defaultState)));
+      context.budget.spend(instances.length * INSTANCE_STEPS);
+      return new GoList('[]interface {}', instances.map(toStruct));
+    },
+  };
+}
+
+/** Like consul-template: sorted by node, with instances that have no port, and without those that have a warning. */
+export const consulService = defineService('passing', (all) => all.toSorted((a, b) => compareText(a.node, b.node)));
+
+export const serviceFunctions: Readonly<Record<string, GoFunction>> = {
+  service: defineService('up', (all) => all.filter(hasPort)),
+  services: {
+    parameters: [],
+    variadic: 'string',
+    run: ([query = ''], context) => {
+      if (query !== '') expectLocal((query as ByteString).replace(/^@/, ''));
+      const summaries = sourceOf(context).summaries();
+      context.budget.items(summaries.length);
+      const items = summaries.map(({ name, tags }) => {
+        const fields = { Name: textToByteString(name), Tags: toTags(tags) };
+        return new GoStruct('*dependency.CatalogSnippet', new Map(Object.entries(fields)), fields.Name);
+      });
+      return new GoList('[]interface {}', items);
+    },
+  },
+};

@@ -1,0 +1,82 @@
+/** What `service` and `services` read, and the filters of `service`, in both template languages. */
+import { excerpt, GoCallError } from './errors.ts';
+
+export interface ServiceInstance {
+  readonly id: string;
+  readonly name: string;
+  readonly node: string;
+  readonly ip: string;
+  readonly port: number;
+  readonly protocol: string;
+  readonly endpoint: string;
+  readonly weight: number;
+  readonly zone: string;
+  readonly tags: readonly string[];
+  readonly attrs: Readonly<Record<string, string>>;
+  readonly state: string;
+  /** The state in Consul's terms. */
+  readonly status: string;
+  readonly held: boolean;
+}
+
+export interface ServiceSummary {
+  readonly name: string;
+  readonly tags: readonly string[];
+}
+
+export interface ServiceQuery {
+  readonly name: string;
+  /** An instance must have all tags and attributes, and one of the states. */
+  readonly tags: readonly string[];
+  readonly attrs: readonly (readonly [name: string, value: string])[];
+  readonly states: readonly string[];
+}
+
+export interface ServiceSource {
+  /** Sorted by ID. */
+  instances(query: ServiceQuery): readonly ServiceInstance[];
+  /** Sorted by name. */
+  summaries(): readonly ServiceSummary[];
+}
+
+export type ServiceFilter = readonly [name: string, value: string];
+
+/** Roster's states, then Consul's. */
+const STATES = ['any', 'up', 'starting', 'failing', 'draining', 'maintenance', 'passing', 'warning', 'critical'];
+
+/** Splits at the first `=`. Returns undefined if there is none. */
+export function splitAssignment(text: string): ServiceFilter | undefined {
+  const at = text.indexOf('=');
+  return at === -1 ? undefined : [text.slice(0, at), text.slice(at + 1)];
+}
+
+/** Throws for an unknown filter or state, because a typo would otherwise empty the list. */
+export function toServiceQuery(name: string, filters: readonly ServiceFilter[], defaultState = 'up'): ServiceQuery {
+  const tags: string[] = [];
+  const attrs: ServiceFilter[] = [];
+  const states: string[] = [];
+  for (const [filter, value] of filters) {
+    if (filter === 'tag') tags.push(value);
+    else if (filter === 'zone') attrs.push(['zone', value]);
+    else if (filter === 'state')
+      states.push(
+        ...value
+          .split(',')
+          .map((state) => state.trim())
+          .filter(Boolean),
+      );
+    else if (filter !== 'attr')
+      throw new GoCallError(`unknown filter ${excerpt(filter)}; use tag, zone, attr or state`);
+    else {
+      const attribute = splitAssignment(value);
+      if (attribute === undefined) throw new GoCallError('the attr filter must have the form NAME=VALUE');
+      attrs.push(attribute);
+    }
+  }
+  if (!states.every((state) => STATES.includes(state)))
+    throw new GoCallError(`unknown state; use ${STATES.join(', ')}`);
+  return { name, tags: tags.filter(Boolean), attrs, states: states.length === 0 ? [defaultState] : states };
+}
+
+/** No proxy accepts port 0, so such an instance would get the whole file rejected. */
+export const hasPort = ({ port }: ServiceInstance): boolean => port !== 0;
