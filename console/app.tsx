@@ -115,7 +115,7 @@ function Unreachable(): JSX.Element {
 
 function onKey(event: KeyboardEvent): void {
   if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented || isTyped(event)) return;
-  const screen = /^[1-9]$/.test(event.key) ? SCREENS[Number(event.key) - 1] : undefined;
+  const screen = SCREENS.find(({ shortcut }) => shortcut === event.key);
   if (screen !== undefined) go(address(screen.name));
   else if (event.key === '/') find();
   else if (event.key === '?') openHelp();

@@ -66,14 +66,14 @@ function Live(): JSX.Element {
   );
 }
 
-function liveState(): readonly [look: '' | 'warn' | 'bad', text: ComponentChildren] {
+function liveState(): readonly [look: '' | 'on' | 'warn' | 'bad', text: ComponentChildren] {
   if (state.value === 'reconnecting') {
     const old = t('As of {time}', { time: time(current.value) });
     return ['warn', [<span key="vh" class="vh">{`${t('Reconnecting')}. `}</span>, old]];
   }
   const { accepts, since } = trouble.value;
   if (!accepts) return ['bad', since === '' ? t('Read-only') : t('Read-only since {time}', { time: since })];
-  return ['', t(state.value === 'connecting' ? 'Connecting' : 'Live')];
+  return state.value === 'connecting' ? ['', t('Connecting')] : ['on', t('Live')];
 }
 
 function UserMenu(): JSX.Element {

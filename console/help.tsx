@@ -13,7 +13,7 @@ import { chooseTheme, THEMES, themeName } from './theme.ts';
 
 const KEYS = [
   ['/', 'Search keys and values'],
-  ['1 … 9', 'Switch screens'],
+  ['0 … 9', 'Switch screens'],
   ['↑ ↓ ← →', 'Navigate, expand and collapse the key tree'],
   ['Ctrl S', 'Review changes, then save'],
   ['Esc', 'Leave the editor or close a dialog'],

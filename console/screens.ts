@@ -7,6 +7,8 @@ import { isRoot, mayRead, readable } from './store/permissions.ts';
 export interface ScreenEntry {
   readonly name: string;
   readonly title: string;
+  /** The key that opens it. */
+  readonly shortcut: string;
   /** Stands in the bar; the others are behind "More". */
   readonly first: boolean;
   /** The kind of problems that the bar counts beside it. */
@@ -25,6 +27,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'overview',
     title: 'Overview',
+    shortcut: '1',
     first: true,
     problem: 'store',
     allowed: always,
@@ -33,14 +36,25 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'services',
     title: 'Services',
+    shortcut: '2',
     first: true,
     problem: 'service',
     allowed: always,
     load: () => import('./screens/services/services.tsx'),
   },
   {
+    name: 'nodes',
+    title: 'Nodes',
+    shortcut: '0',
+    first: true,
+    problem: 'node',
+    allowed: always,
+    load: () => import('./screens/nodes/nodes.tsx'),
+  },
+  {
     name: 'keys',
     title: 'Keys',
+    shortcut: '3',
     first: true,
     allowed: always,
     load: () => import('./screens/keys/keys.tsx'),
@@ -48,6 +62,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'releases',
     title: 'Releases',
+    shortcut: '4',
     first: true,
     allowed: () => mayRead(CONFIGURATIONS_PREFIX),
     load: () => import('./screens/releases/releases.tsx'),
@@ -55,6 +70,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'files',
     title: 'Files',
+    shortcut: '5',
     first: true,
     problem: 'file',
     allowed: always,
@@ -63,6 +79,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'watch',
     title: 'Watch',
+    shortcut: '6',
     first: false,
     allowed: readsSomething,
     load: () => import('./screens/watch/watch.tsx'),
@@ -70,6 +87,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'leases',
     title: 'Leases',
+    shortcut: '7',
     first: false,
     allowed: readsAll,
     load: () => import('./screens/leases/leases.tsx'),
@@ -77,6 +95,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'access',
     title: 'Access',
+    shortcut: '8',
     first: false,
     allowed: isRoot,
     load: () => import('./screens/access/access.tsx'),
@@ -84,6 +103,7 @@ export const SCREENS: readonly ScreenEntry[] = [
   {
     name: 'tools',
     title: 'Tools',
+    shortcut: '9',
     first: false,
     allowed: readsSomething,
     load: () => import('./screens/tools/tools.tsx'),

@@ -16,7 +16,7 @@ export interface Trouble {
 }
 
 export const trouble = signal<Trouble>({
-  counts: { store: 0, service: 0, file: 0 },
+  counts: { store: 0, node: 0, service: 0, file: 0 },
   title: '',
   accepts: true,
   since: '',

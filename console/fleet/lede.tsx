@@ -29,6 +29,8 @@ export interface LedeProps {
   readonly problem: Problem;
   /** Shown below it, as links. */
   readonly others?: readonly Problem[];
+  /** Says what the list of problems may lack. */
+  readonly note?: string;
   /** The screen shows what the problem is about, so that no button has to lead there. */
   readonly isOpen?: boolean;
   /** More buttons. */
@@ -38,7 +40,7 @@ export interface LedeProps {
 /** Other problems that have a line of their own. */
 const OTHERS_MAX = 3;
 
-export function Lede({ problem, others = [], isOpen, children }: LedeProps): JSX.Element {
+export function Lede({ problem, others = [], note = '', isOpen, children }: LedeProps): JSX.Element {
   const { why, link, kind, subject } = problem;
   const cause = findCauseLater(problem);
   const undo = cause?.canUndo === true ? cause.change : undefined;
@@ -63,6 +65,7 @@ export function Lede({ problem, others = [], isOpen, children }: LedeProps): JSX
           {others.length <= OTHERS_MAX ? null : <li class="soft">{moreText(others.length - OTHERS_MAX)}</li>}
         </ul>
       )}
+      {note === '' ? null : <p class="warn">{note}</p>}
       <div class="acts">
         {undo === undefined || !mayChange() ? null : (
           <button type="button" class="btn main" onClick={() => ask(true)}>

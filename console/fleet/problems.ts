@@ -1,23 +1,24 @@
 /** All current problems as sentences, the most serious first. */
 import { computed } from '@preact/signals';
+import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
 import type { Cluster, Member } from '../store/cluster.ts';
 import { shared } from '../store/shared.ts';
-import { count, t } from '../text/text.ts';
+import { count, list, t } from '../text/text.ts';
 import { followChanges } from './changes.ts';
 import { files, followFiles, nameOf, type RenderedFile } from './files.ts';
 import { cluster, followMembers } from './members.ts';
 import { moment, type Phrase, phrase, plain, type Values } from './phrase.ts';
-import { describeError, findingOf, refusalOf } from './said.ts';
-import { followServices, isFlapping, type Service, services } from './services.ts';
+import { describeError, describeStaleness, findingOf, refusalOf } from './said.ts';
+import { countIn, countUnreachable, followServices, isFlapping, nodes, type Service, services } from './services.ts';
 
-export type Kind = 'store' | 'service' | 'file';
+export type Kind = 'store' | 'node' | 'service' | 'file';
 
 export interface Problem {
   readonly kind: Kind;
   /** `bad`: something does not work. `warn`: it works, but not as wished. */
   readonly level: 'bad' | 'warn';
-  /** The service, the path of the file, or the member; '' for the whole store. */
+  /** The node, the service, the path of the file, or the member; '' for the whole store. */
   readonly subject: string;
   /** In milliseconds since 1970; undefined if nobody knows. */
   readonly since: number | undefined;
@@ -33,6 +34,7 @@ export interface Problem {
 
 export interface Facts {
   readonly cluster: Pick<Cluster, 'members' | 'alarms' | 'quorum'> | undefined;
+  readonly nodes: readonly NodeStatus[];
   readonly services: readonly Service[];
   readonly files: readonly RenderedFile[];
 }
@@ -40,6 +42,7 @@ export interface Facts {
 export const problems = computed(() =>
   problemsOf({
     cluster: cluster.value,
+    nodes: nodes.value,
     services: services.value,
     files: files.value,
   }),
@@ -53,11 +56,12 @@ export const followFleet = shared(() => {
   };
 });
 
-const KINDS: readonly Kind[] = ['store', 'service', 'file'];
+const KINDS: readonly Kind[] = ['store', 'node', 'service', 'file'];
 
 export function problemsOf(facts: Facts): Problem[] {
   const found = [
     ...storeProblems(facts),
+    ...facts.nodes.flatMap((node) => nodeProblem(node) ?? []),
     ...facts.services.flatMap((service) => serviceProblem(service) ?? []),
     ...facts.files.flatMap((file) => fileProblem(file) ?? []),
   ];
@@ -132,14 +136,72 @@ function startText(silent: readonly Member[], n: number): string {
   return t('Start {n} of these members to restore quorum: {names}.', { n, names: names.join(', ') });
 }
 
+function nodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus): Problem | undefined {
+  const common = { kind: 'node', subject: name, link: ['nodes', fromText(name)], since: undefined } as const;
+  if (state === 'unreachable') {
+    const sentence = phrase(t('*Node {name} is unreachable*'), { name });
+    const why = [
+      ...(hadInstances === 0 ? [] : [count(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
+      ...(processes.some((process) => process.role === 'renderer' && process.state === state)
+        ? [t('Its files may be out of date.')]
+        : []),
+      t('If it was removed on purpose, run rosterctl node forget {name}.', { name }),
+    ].join(' ');
+    return { ...common, level: 'bad', title: plain(sentence), sentence: ended(sentence), why };
+  }
+  if (stale.length === 0) return undefined;
+  const sentence = phrase(t('*{name} is serving stale data*'), { name });
+  const why = stale.map(describeStaleness).join(' ');
+  return { ...common, level: 'warn', title: plain(sentence), sentence: ended(sentence), why };
+}
+
+/** Nodes that a sentence names. */
+const NODES_MAX = 3;
+
+function listNodes(names: readonly string[]): string {
+  const all = [...new Set(names)];
+  return all.length <= NODES_MAX
+    ? list(all)
+    : `${all.slice(0, NODES_MAX).join(t(', '))} ${t('and {n} more', { n: all.length - NODES_MAX })}`;
+}
+
+/** Describes the instances that expired, if there are any. */
+function describeExpiry(service: Service): Pick<Problem, 'level' | 'since' | 'title' | 'sentence' | 'why'> | undefined {
+  const { name, instances, lost, healthy, total } = service;
+  const held = instances.filter(({ state }) => state === 'held');
+  if (held.length > 0) {
+    const since = held[0]!.since;
+    const { title, sentence } = told(t('*{name} is held*'), t('*{name} has been held* since {time}'), { name }, since);
+    const why = t('{n} of {all} instances expired, but still receive traffic from {nodes}.', {
+      n: held.length,
+      all: total,
+      nodes: listNodes(held.flatMap(({ heldBy }) => heldBy)),
+    });
+    return { level: 'bad', since, title, sentence: ended(sentence), why };
+  }
+  const n = countUnreachable(service);
+  if (n === 0) return undefined;
+  const text = healthy === 0 ? t('*{name} has no healthy instances*') : t('*{name} has lost {n} of {all} instances*');
+  const sentence = phrase(text, { name, n, all: total });
+  const names = [...instances.filter(({ state }) => state === 'expired'), ...lost].flatMap(({ node }) => node ?? []);
+  const why = names.length === 0 ? '' : t('Registrations from {nodes} expired.', { nodes: listNodes(names) });
+  return {
+    level: healthy === 0 ? 'bad' : 'warn',
+    since: undefined,
+    title: plain(sentence),
+    sentence: ended(sentence),
+    why,
+  };
+}
+
 function serviceProblem(service: Service): Problem | undefined {
-  const { name, instances, goneAt } = service;
+  const { name, instances, total, goneAt } = service;
   const common = {
     kind: 'service',
     subject: name,
     link: ['services', fromText(name)],
   } as const;
-  if (instances.length === 0) {
+  if (total === 0) {
     const { title, sentence } = told(
       t('*{name} has no instances*'),
       t('*{name} has had no instances* since {time}'),
@@ -149,6 +211,8 @@ function serviceProblem(service: Service): Problem | undefined {
     return { ...common, level: 'bad', since: goneAt, title, sentence: ended(sentence), why: '' };
   }
   const failing = instances.filter(({ state }) => state === 'failing');
+  const expiry = describeExpiry(service);
+  if (expiry !== undefined && (failing.length === 0 || countIn(service, 'held') > 0)) return { ...common, ...expiry };
   if (failing.length === 0) {
     const [error] = instances.flatMap(({ errors }) => errors);
     if (error === undefined && !instances.some(isFlapping)) return undefined;
@@ -159,7 +223,7 @@ function serviceProblem(service: Service): Problem | undefined {
   const times = failing.flatMap(({ since }) => since ?? []);
   const since = times.length === 0 ? undefined : Math.min(...times);
   const isDown = !instances.some(({ state }) => state === 'up');
-  const values = { name, n: failing.length, all: instances.length };
+  const values = { name, n: failing.length, all: total };
   const { title, sentence } = told(...serviceTexts(isDown, failing.length), values, since);
   return { ...common, level: isDown ? 'bad' : 'warn', since, title, sentence: ended(sentence), why: whyOf(service) };
 }
@@ -229,13 +293,8 @@ function fileProblem(file: RenderedFile): Problem | undefined {
 
 /** How many problems each kind has, for the bar. */
 export const counts = computed(() => {
-  const of = (kind: Kind) =>
-    problems.value.filter((problem) => problem.kind === kind && problem.level === 'bad').length;
-  return { store: of('store'), service: of('service'), file: of('file') };
+  const of = (kind: Kind) => problems.value.filter((problem) => problem.kind === kind).length;
+  return { store: of('store'), node: of('node'), service: of('service'), file: of('file') };
 });
-
-/** The sentence while there is no problem. */
-export const wellText = (): string =>
-  services.value.length === 0 && files.value.length === 0 ? t('Cluster healthy') : t('All services healthy');
 
 export const moreText = (n: number): string => count(n, '{n} more problem', '{n} more problems');

@@ -1,9 +1,12 @@
 /** What checks and programs say, in one line for people. Their full words are shown beside it. */
+import { readTime } from '../../model/fleet/instance-status.ts';
+import type { ReportedStaleness } from '../../model/fleet/node-record.ts';
 import type { FailedCheck } from '../../model/services/failure.ts';
-import { shown } from '../store/bytes.ts';
+import { fromText, shown } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
-import type { Instance } from './instance.ts';
+import { moment } from './phrase.ts';
+import type { Instance } from './services.ts';
 
 /** The port that refuses connections, if that is what the check found. */
 export const refusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
@@ -45,4 +48,12 @@ export function gistOf(message: string): string {
   return line.length > GIST_MAX ? `${line.slice(0, GIST_MAX)}…` : line;
 }
 
-export const describeError = ({ key, reason }: Instance['errors'][number]): string => `${shown(key)}: ${reason}`;
+export const describeError = ({ key, reason }: Instance['errors'][number]): string =>
+  `${shown(fromText(key))}: ${reason}`;
+
+export function describeStaleness({ reader, cause, since }: ReportedStaleness): string {
+  const time = readTime(since);
+  return time === undefined
+    ? t('The {reader} reader has never been current: {cause}.', { reader, cause })
+    : t('The {reader} reader has been stale since {time}: {cause}.', { reader, cause, time: moment(time) });
+}

@@ -1,13 +1,16 @@
 /**
- * The services with their instances, from all layouts that the registrator writes (docs/registrator.md). A change makes
- * only the services anew that it concerns. Remembers for ten minutes what came and went.
+ * The live copy of the shared fleet model (model/fleet/). A change rebuilds only the services that it concerns. Remembers for
+ * ten minutes what came and went.
  */
 import { computed, effect, signal, untracked } from '@preact/signals';
+import { buildFleet } from '../../model/fleet/fleet.ts';
+import { compareNames } from '../../model/fleet/group.ts';
+import type { InstanceState, InstanceStatus } from '../../model/fleet/instance-status.ts';
+import { type FleetRecord, type InstancePart, readFleetKey } from '../../model/fleet/records.ts';
+import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../model/fleet/service-status.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
-import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
-import { DEFAULT_PREFIXES, readInstance } from '../../model/services/layout.ts';
-import { OVERRIDES_PREFIX, readOverride } from '../../model/services/override.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { setting } from '../parts/settings.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
@@ -15,17 +18,18 @@ import type { Change } from '../store/live.ts';
 import { Mirror } from '../store/mirror.ts';
 import { followOverrides, mirror as overrides } from '../store/overrides.ts';
 import { shared } from '../store/shared.ts';
-import { buildInstance, type Instance, type Part } from './instance.ts';
-import { failures, followRecords, placeOf } from './records.ts';
+import { templates } from '../store/templates.ts';
+import { failures, followRecords, markers, nodeRecords, PAGE } from './records.ts';
 
-export type { Instance, State } from './instance.ts';
+export interface Instance extends InstanceStatus {
+  /** How often it came or went lately, as far as this page has seen it. */
+  readonly turns: number;
+}
 
-export interface Service {
-  readonly name: string;
+export interface Service extends ServiceStatus {
   readonly instances: readonly Instance[];
-  readonly tags: readonly string[];
   /** When the last instance went; undefined: there are some, or it was before the console was opened. */
-  readonly goneAt: number | undefined;
+  readonly goneAt?: number;
 }
 
 /** An instance flaps if it comes and goes this often within {@link WINDOW_MS}. */
@@ -33,8 +37,6 @@ const FLAPS_MIN = 4;
 const WINDOW_MS = 10 * 60_000;
 /** Interval at which old changes are forgotten. */
 const FORGET_MS = 30_000;
-/** Pairs that one request reads. */
-const PAGE = 1000;
 
 const saved = setting('services');
 /** Below them, the registrator writes `<name>/<id>`. */
@@ -48,7 +50,8 @@ export function setPrefixes(text: string): void {
   prefixes.value = next;
 }
 
-export const roots = computed(() => prefixes.value.map((prefix) => fromText(`${prefix.replace(/\/+$/, '')}/`)));
+const textRoots = computed(() => prefixes.value.map((prefix) => `${prefix.replace(/\/+$/, '')}/`));
+export const roots = computed(() => textRoots.value.map(fromText));
 
 /** Follows the services until the returned function is called. */
 export const followServices = shared(() => {
@@ -79,18 +82,18 @@ function notice(changes: readonly Change[]): void {
   const nextTurns = new Map(turns.peek());
   const nextGone = new Map(gone.peek());
   for (const { type, pair, previous } of changes) {
-    const place = read(pair, 'instance');
-    if (place === undefined) continue;
+    const record = read(pair);
+    if (record?.kind !== 'instance') continue;
     const isTurn = (type === 'put' && isUp(pair)) !== isUp(previous);
-    if (isTurn) nextTurns.set(pair.key, [...(nextTurns.get(pair.key) ?? []), now]);
-    if (type === 'delete') nextGone.set(place.name, now);
+    if (isTurn) nextTurns.set(record.key, [...(nextTurns.get(record.key) ?? []), now]);
+    if (type === 'delete') nextGone.set(record.name, now);
   }
   turns.value = nextTurns;
   gone.value = nextGone;
 }
 
 function isUp(pair: Pair | undefined): boolean {
-  const part = pair && read(pair, 'instance')?.part;
+  const part = pair && read(pair);
   return part?.kind === 'instance' && !(part.record instanceof InvalidRecord) && isUsable(part.record.instance);
 }
 
@@ -101,99 +104,102 @@ function forget(): void {
   if (gone.peek().size > 0) gone.value = new Map([...gone.peek()].filter(([, at]) => at > from));
 }
 
-interface Place {
-  readonly name: string;
-  readonly part: Part;
-}
-
 /** A change of one key parses only that one. */
-const parsed = new WeakMap<Pair, Place | undefined>();
+const parsed = new WeakMap<Pair, FleetRecord | undefined>();
 
-const ROOTS = { failure: FAILURES_PREFIX, override: OVERRIDES_PREFIX };
-
-function read(pair: Pair, kind: Part['kind']): Place | undefined {
-  if (!parsed.has(pair)) parsed.set(pair, parse(pair, kind));
-  return parsed.get(pair);
-}
-
-function parse(pair: Pair, kind: Part['kind']): Place | undefined {
-  // One prefix may lie within another.
-  const [root] =
-    kind === 'instance'
-      ? roots
-          .peek()
-          .filter((prefix) => pair.key.startsWith(prefix))
-          .sort()
-          .reverse()
-      : [ROOTS[kind]];
-  const place = root === undefined ? undefined : placeOf(root, pair.key);
-  if (place === undefined) return undefined;
-  const { name, id } = place;
-  const text = toLossyText(pair.value);
-  if (kind === 'instance') return { name, part: { id, pair, kind, record: readInstance(`${name}/${id}`, text) } };
-  if (kind === 'override') return { name, part: { id, pair, kind, record: readOverride(text) } };
-  const record = readFailure(text);
-  return record && { name, part: { id, pair, kind, record } };
-}
-
-/** The layout `address` has no key for a drained instance, so its override stands in. No other override does. */
-function provesInstance({ kind, record }: Part): boolean {
-  return kind !== 'override' || (!(record instanceof InvalidRecord) && record.state !== undefined);
-}
-
-/** The names of the last time in their order: with thousands, sorting takes longer than everything else. */
-let names: readonly string[] = [];
-/** The services of the last time, with what they were made of. */
-let before = new Map<string, { readonly parts: readonly Part[]; readonly times: unknown; readonly service: Service }>();
-
-export const services = computed((): readonly Service[] => {
-  const parts = new Map<string, Part[]>();
-  const add = (pairs: Iterable<Pair>, kind: Part['kind']) => {
-    for (const pair of pairs) {
-      const place = read(pair, kind);
-      if (place === undefined) continue;
-      const list = parts.get(place.name);
-      if (!provesInstance(place.part) && !list?.some(({ id }) => id === place.part.id)) continue;
-      if (list === undefined) parts.set(place.name, [place.part]);
-      else list.push(place.part);
-    }
-  };
-  add(mirror.pairs.value.values(), 'instance');
-  add(failures.pairs.value.values(), 'failure');
-  add(overrides.pairs.value.values(), 'override');
-  for (const name of gone.value.keys()) if (!parts.has(name)) parts.set(name, []);
-  const next: typeof before = new Map();
-  for (const [name, list] of parts) {
-    const known = before.get(name);
-    const times = list.length === 0 ? gone.value.get(name) : timesOf(list);
-    const isSame = known !== undefined && known.times === times && equal(known.parts, list);
-    next.set(name, isSame ? known : { parts: list, times, service: serviceOf(name, list) });
+function read(pair: Pair): FleetRecord | undefined {
+  let record = parsed.get(pair);
+  if (record === undefined && !parsed.has(pair)) {
+    record = readFleetKey(
+      { key: toLossyText(pair.key), value: toLossyText(pair.value), lease: pair.lease },
+      textRoots.peek(),
+    );
+    parsed.set(pair, record);
   }
-  before = next;
-  const isSame = names.length === next.size && names.every((name) => next.has(name));
-  if (!isSame) names = [...next.keys()].sort(order);
-  return names.map((name) => next.get(name)!.service);
+  return record;
+}
+
+const MIRRORS = [mirror, failures, overrides, markers, nodeRecords];
+
+/** A partial fleet would mislead: until its keys are read, every marked instance looks expired. */
+export const isFleetLoading = computed(() => MIRRORS.some(({ state }) => state.value === 'reading'));
+
+const sources = MIRRORS.map(({ pairs }) =>
+  computed(() => [...pairs.value.values()].flatMap((pair) => read(pair) ?? [])),
+);
+const reports = computed(() =>
+  templates.value.map(
+    ({ key, node, report }): FleetRecord => ({ kind: 'file', key, lease: '0', node, record: report }),
+  ),
+);
+
+interface Built {
+  readonly parts: readonly InstancePart[];
+  /** Its holds and turns. */
+  readonly extras: string;
+  readonly instances: Instance[];
+}
+
+let built = new Map<string, Built>();
+
+const fleet = computed(() => {
+  if (isFleetLoading.value) return buildFleet([]);
+  const before = built;
+  built = new Map();
+  const seen = turns.value;
+  const countTurns = (key: string) => seen.get(key)?.length ?? 0;
+  const records = reports.value.concat(...sources.map(({ value }) => value));
+  // Without the instances' keys, markers cannot tell which have expired.
+  const usable = mirror.state.value === 'failed' ? records.filter(({ kind }) => kind !== 'marker') : records;
+  return buildFleet(usable, (name, parts, holds) => {
+    const allTurns = seen.size === 0 ? 0 : parts.reduce((sum, { key }) => sum + countTurns(key), 0);
+    const extras = JSON.stringify([allTurns, ...(holds ?? [])]);
+    const known = before.get(name);
+    const isSame =
+      known?.extras === extras &&
+      known.parts.length === parts.length &&
+      parts.every((part, i) => part === known.parts[i]);
+    const instances = isSame
+      ? known.instances
+      : buildInstances(name, parts, holds).map((instance) =>
+          Object.assign(instance, { turns: Math.max(0, ...instance.keys.map(countTurns)) }),
+        );
+    built.set(name, { parts, extras, instances });
+    return instances;
+  });
 });
 
-const equal = (a: readonly unknown[], b: readonly unknown[]) =>
-  a.length === b.length && a.every((each, i) => each === b[i]);
+export const nodes = computed(() => fleet.value.nodes);
 
-/** Differs when an instance has come or gone, or when that is forgotten. */
-function timesOf(parts: readonly Part[]): number {
-  return turns.value.size === 0 ? 0 : parts.reduce((sum, part) => sum + turnsOf(part), 0);
-}
+let previous = new Map<string, Service>();
 
-const turnsOf = ({ pair }: Part): number => turns.value.get(pair.key)?.length ?? 0;
+/** A service is the same object until something in it changes. */
+export const services = computed((): readonly Service[] => {
+  const next = new Map<string, Service>();
+  for (const service of fleet.value.services as readonly Service[]) {
+    const known = previous.get(service.name);
+    next.set(service.name, known?.instances === service.instances && known.total === service.total ? known : service);
+  }
+  const { size } = next;
+  for (const [name, goneAt] of gone.value) {
+    if (next.has(name)) continue;
+    const known = previous.get(name);
+    next.set(name, known?.goneAt === goneAt ? known : { ...buildServiceStatus(name, []), instances: [], goneAt });
+  }
+  previous = next;
+  const all = [...next.values()];
+  return all.length === size ? all : all.sort((a, b) => compareNames(a.name, b.name));
+});
 
-/** Comparing with a collator is many times faster than with `localeCompare` and options. */
-const { compare: order } = new Intl.Collator(undefined, { numeric: true });
+export const countIn = ({ instances }: Service, ...states: readonly InstanceState[]): number =>
+  instances.filter(({ state }) => states.includes(state)).length;
 
-function serviceOf(name: string, parts: readonly Part[]): Service {
-  const byId = new Map<string, Part[]>();
-  for (const part of parts) byId.set(part.id, [...(byId.get(part.id) ?? []), part]);
-  const instances = [...byId]
-    .map(([id, own]) => buildInstance(id, own, Math.max(...own.map(turnsOf))))
-    .sort((a, b) => order(a.address, b.address) || order(a.id, b.id));
-  const tags = [...new Set(instances.flatMap((instance) => instance.tags))];
-  return { name, instances, tags, goneAt: instances.length === 0 ? gone.value.get(name) : undefined };
+/** Instances whose agent has stopped renewing them, whether or not a reader holds them. */
+export const countUnreachable = (service: Service): number =>
+  countIn(service, 'expired', 'held') + service.total - service.instances.length;
+
+/** The marks that stand for a service's instances. */
+export function countTicks(service: Service): { passing: number; failing: number; off: number } {
+  const failing = countIn(service, 'failing') + countUnreachable(service);
+  return { passing: service.healthy, failing, off: service.total - service.healthy - failing };
 }

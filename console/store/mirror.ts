@@ -1,11 +1,37 @@
 /** A copy of all pairs below some prefixes, read once and then kept current by watches. */
-import { signal } from '@preact/signals';
+import { batch, signal } from '@preact/signals';
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { type Pair, readAll } from './keys.ts';
 import { type Change, watch } from './live.ts';
 import { StoreError } from './session.ts';
 
 const RETRY_MS = 4000;
+
+/** A large fleet takes long to rebuild, so changes wait until the page has been idle for this multiple of that time. */
+const IDLE_FACTOR = 4;
+/** An update that takes less than this does not delay the next one. */
+const SLOW_MS = 20;
+
+let queue: (() => void)[] = [];
+let idleUntil = 0;
+
+/** All mirrors share one queue, which keeps their changes in the order of arrival. */
+function schedule(update: () => void): void {
+  if (queue.push(update) > 1) return;
+  const delayMs = idleUntil - performance.now();
+  if (delayMs > 0) setTimeout(flush, delayMs);
+  else queueMicrotask(flush);
+}
+
+function flush(): void {
+  const [updates, start] = [queue, performance.now()];
+  queue = [];
+  batch(() => {
+    for (const update of updates) update();
+  });
+  const end = performance.now();
+  if (end - start > SLOW_MS) idleUntil = end + IDLE_FACTOR * (end - start);
+}
 
 export class Mirror {
   readonly pairs = signal<ReadonlyMap<Bytes, Pair>>(new Map());
@@ -18,23 +44,36 @@ export class Mirror {
     this.#page = page;
   }
 
+  get isDenied(): boolean {
+    const { value } = this.error;
+    return this.state.value === 'failed' && value instanceof StoreError && value.status === 403;
+  }
+
   /** Follows the prefixes until the returned function is called. `onChanges` is called before `pairs` has the changes. */
   follow(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
     let over = false;
     let stops: (() => void)[] = [];
+    let waiting: Change[] = [];
     let timer: ReturnType<typeof setTimeout> | undefined;
     const stop = () => {
       clearTimeout(timer);
       for (const each of stops) each();
       stops = [];
+      waiting = [];
+    };
+    const apply = () => {
+      const changes = waiting;
+      waiting = [];
+      if (changes.length === 0) return;
+      onChanges?.(changes);
+      this.#take(changes);
     };
     const fail = (error: unknown) => {
       if (over) return;
       stop();
       this.error.value = error;
       this.state.value = 'failed';
-      const forbidden = error instanceof StoreError && error.status === 403;
-      if (!forbidden) timer = setTimeout(() => void begin(), RETRY_MS);
+      if (!this.isDenied) timer = setTimeout(() => void begin(), RETRY_MS);
     };
     const begin = async () => {
       stop();
@@ -50,8 +89,8 @@ export class Mirror {
             from: ranges[i]!.revision + 1,
             previous: true,
             onChanges: (changes) => {
-              onChanges?.(changes);
-              this.#take(changes);
+              waiting = waiting.concat(changes);
+              schedule(apply);
             },
             // Changes were missed.
             onCompacted: () => void begin(),

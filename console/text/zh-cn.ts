@@ -3,6 +3,7 @@ import { files } from './zh-cn/files.ts';
 import { fleet } from './zh-cn/fleet.ts';
 import { frame } from './zh-cn/frame.ts';
 import { keys } from './zh-cn/keys.ts';
+import { nodes } from './zh-cn/nodes.ts';
 import { others } from './zh-cn/others.ts';
 import { overview } from './zh-cn/overview.ts';
 import { releases } from './zh-cn/releases.ts';
@@ -14,6 +15,7 @@ export const words: Readonly<Record<string, string>> = {
   ...fleet,
   ...overview,
   ...services,
+  ...nodes,
   ...files,
   ...keys,
   ...releases,

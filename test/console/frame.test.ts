@@ -73,6 +73,15 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
     await page.context().close();
   });
 
+  it('tells a user who cannot read node records so, instead of reporting health', async () => {
+    const page = await enter('mira', 'overview');
+    await page.getByRole('heading', { name: 'Health is unknown' }).waitFor();
+    await page.getByText(/you do not have permission to read .*\/_roster\/nodes\//).waitFor();
+    await page.keyboard.press('0');
+    await page.getByRole('alert').getByText('You do not have permission to read /_roster/nodes/').waitFor();
+    await page.context().close();
+  });
+
   it('closes a menu with Escape, which returns the focus, and with a click elsewhere', async () => {
     const page = await enter('root', 'watch');
     const item = page.getByRole('button', { name: 'Log out' });

@@ -4,9 +4,16 @@ import { beforeEach, expect, it } from 'vitest';
 
 /** Modules for a browser, whose types the tests do not have. */
 const load = (name: string) => import(`../../console/fleet/${name}.ts`);
-const [{ cluster }, { plain }, { problems }, { failures, reads }, { mirror: registered, services }, files] =
-  await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(load));
+const [
+  { cluster },
+  { plain },
+  { counts, problems },
+  { failures, markers, nodeRecords, reads },
+  { mirror: registered, services },
+  files,
+] = await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(load));
 const templates = files.filesMirror;
+const { mirror: overrides } = await load('../store/overrides');
 
 interface Problem {
   readonly title: string;
@@ -15,12 +22,13 @@ interface Problem {
 
 const SINCE = '2026-03-03T07:12:04.000Z';
 
-function store(mirror: { pairs: { value: unknown } }, pairs: Readonly<Record<string, unknown>>): void {
+function store(mirror: Record<'pairs' | 'state', { value: unknown }>, pairs: Readonly<Record<string, unknown>>): void {
   const made = Object.entries(pairs).map(([key, value]): [string, object] => {
     const text = typeof value === 'string' ? value : JSON.stringify(value);
     return [key, { key, value: text, createRevision: 1, modRevision: 1, version: 1, lease: '7' }];
   });
   mirror.pairs.value = new Map(made);
+  mirror.state.value = 'ready';
 }
 
 const instance = (fields: object = {}) => ({ ip: '10.0.0.7', port: 80, state: 'up', tags: [], attrs: {}, ...fields });
@@ -61,14 +69,14 @@ const membersAre = (...members: readonly ReturnType<typeof member>[]) => {
 const sentences = () => problems.value.map(({ sentence }: Problem) => plain(sentence));
 
 beforeEach(() => {
-  for (const mirror of [registered, failures, reads, templates]) store(mirror, {});
+  for (const mirror of [registered, failures, markers, nodeRecords, overrides, reads, templates]) store(mirror, {});
   membersAre(member('a', { role: 'leader' }), member('b'), member('c'));
 });
 
 it('finds nothing wrong with a service that works', () => {
   store(registered, { '/catalog/geo/h1:geo:80': instance(), '/services/geo/h1:geo:80': '10.0.0.7:80' });
   expect(problems.value).toEqual([]);
-  expect(services.value).toMatchObject([{ name: 'geo', instances: [{ host: 'h1', address: '10.0.0.7:80' }] }]);
+  expect(services.value).toMatchObject([{ name: 'geo', instances: [{ node: 'h1', address: '10.0.0.7:80' }] }]);
 });
 
 it('says since when a service is down, and why', () => {
@@ -88,6 +96,47 @@ it('knows a failing instance that has no other key than the record of its agent'
 it('counts the failing instances of a service that still works', () => {
   store(registered, { '/catalog/geo/a': instance({ state: 'failing' }), '/catalog/geo/b': instance({ port: 81 }) });
   expect(problems.value).toMatchObject([{ level: 'warn', title: '1 of 2 geo instances is unhealthy' }]);
+});
+
+it('counts every failing service for the badge, also one that still has healthy instances', () => {
+  const failing = instance({ state: 'failing' });
+  store(registered, { '/catalog/geo/a': failing, '/catalog/web/a': failing, '/catalog/web/b': instance({ port: 81 }) });
+  expect(counts.value.service).toBe(2);
+});
+
+it('reports an unreachable node first, with the services that lost instances', () => {
+  store(registered, { '/catalog/web/h1:web:80': instance() });
+  store(nodeRecords, {
+    '/_roster/nodes/h2/agent': { role: 'agent', version: '0.3.0', instances: 2, services: { web: 1, geo: 1 } },
+  });
+  expect(problems.value).toMatchObject([
+    { level: 'bad', title: 'Node h2 is unreachable', why: expect.stringContaining('It had 2 instances.') },
+    { level: 'bad', title: 'geo has no healthy instances', why: 'Registrations from h2 expired.' },
+    { level: 'warn', title: 'web has lost 1 of 2 instances' },
+  ]);
+});
+
+it('does not take instances for expired while their keys are being read, or cannot be', () => {
+  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services': '7' } } });
+  expect(problems.value).toMatchObject([{ title: 'geo has no healthy instances' }]);
+  for (const state of ['reading', 'failed']) {
+    registered.state.value = state;
+    expect(problems.value).toEqual([]);
+  }
+});
+
+it('reports a held service and a stale reader', () => {
+  const holds = [{ service: 'geo', instances: ['h2:geo:80'], since: SINCE }];
+  const stale = [{ reader: 'keys', cause: 'permission denied' }];
+  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services': '7' } } });
+  store(nodeRecords, {
+    '/_roster/nodes/lb-1/renderer': { role: 'renderer', version: '0.3.0', holds, stale },
+    '/_roster/nodes/lb-1/renderer/alive': '',
+  });
+  expect(problems.value).toMatchObject([
+    { title: 'geo is held', why: '1 of 1 instances expired, but still receive traffic from lb-1.' },
+    { title: 'lb-1 is serving stale data', why: 'The keys reader has never been current: permission denied.' },
+  ]);
 });
 
 it('puts the store first, then services, then files, and what still works last', () => {

@@ -40,9 +40,9 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     folder = await mkdtemp(join(tmpdir(), 'roster-things-'));
     [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
     const command = ['/bin/sh', '-c', 'echo no route to the database; exit 7'];
-    const shop = { name: 'shop', port: 80, attrs: { weight: '5', zone: 'a' } };
+    const shop = { name: 'shop', port: 80, tags: ['blue'], attrs: { weight: '5', zone: 'a' } };
     await register('host-7', [shop, { name: 'geo', port: 81, check: { command, grace: '100ms', fall: 1 } }]);
-    await register('host-8', [{ ...shop, attrs: { weight: '5', zone: 'b' } }]);
+    await register('host-8', [{ ...shop, tags: ['green'], attrs: { weight: '5', zone: 'b' } }]);
     const conf = join(folder, 'confd');
     for (const name of ['conf.d', 'templates']) await mkdir(join(conf, name), { recursive: true });
     await writeFile(join(conf, 'templates/a'), '{{range gets "/services/shop/*"}}{{.Value}}\n{{end}}');
@@ -71,7 +71,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await open('services/geo');
     const row = page.getByRole('row', { name: 'host-7' });
     await row.getByText('Unhealthy').waitFor();
-    await row.getByText('no route to the database').waitFor();
+    await page.getByRole('cell', { name: 'no route to the database' }).waitFor();
     expect(await row.textContent()).toMatch(/\d\d:\d\d:\d\d/);
     await list('Services')
       .getByText(/Down since \d\d:\d\d:\d\d/)
@@ -155,6 +155,32 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await row.getByText('Healthy', { exact: true }).waitFor();
   });
 
+  it('shows the ID and tags of each instance', async () => {
+    await open('services/shop');
+    const row = page.getByRole('row', { name: 'host-8:shop:80' });
+    await expect.poll(() => row.getByRole('listitem').allTextContents()).toEqual(['green']);
+  });
+
+  it('keeps the weight of an instance through maintenance, and its state through a change of weight', async () => {
+    await open('services/shop');
+    const row = page.getByRole('row', { name: 'host-7' });
+    await row.getByRole('button', { name: 'Maintenance…' }).click();
+    await inDialog('Start maintenance').click();
+    await row.getByText('Maintenance', { exact: true }).waitFor();
+    await button('Edit weight on host-7, currently 3').click();
+    await page.getByLabel('Weight (leave blank').fill('4');
+    await inDialog('Save').click();
+    await button('Edit weight on host-7, currently 4').waitFor();
+    expect(JSON.parse(await get('/_roster/overrides/shop/host-7:shop:80'))).toEqual({
+      state: 'maintenance',
+      weight: 4,
+    });
+    await row.getByRole('button', { name: 'Resume…' }).click();
+    await inDialog('Resume').click();
+    await row.getByText('Healthy', { exact: true }).waitFor();
+    expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ state: 'up', weight: 4 });
+  });
+
   it('shows invalid records with their reasons, and never as drained or healthy', async () => {
     const records = {
       '/_roster/overrides/shop/host-8:shop:80': '{"state":"draining","reason":"disk swap"}',
@@ -165,9 +191,10 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     for (const [key, body] of Object.entries(records)) await fetch(url(key), { method: 'PUT', body, headers });
     await open('services/shop');
     await page.getByRole('heading', { name: 'shop has an invalid record' }).waitFor();
-    const textOf = (host: string) => () => page.getByRole('row', { name: host }).textContent();
-    await expect.poll(textOf('host-8')).toMatch(/Healthy.*unknown field "reason"/);
-    await expect.poll(textOf('host-9')).toMatch(/Invalid.*ip must be an IP address/);
+    const table = () => page.getByRole('table').textContent();
+    await expect
+      .poll(table)
+      .toMatch(/host-8.*Healthy.*unknown field "reason".*host-9.*Invalid.*ip must be an IP address/);
     await open('overview');
     await page.getByText('Invalid override: unknown field "reason"').waitFor();
     for (const key of Object.keys(records)) await fetch(url(key), { method: 'DELETE' });

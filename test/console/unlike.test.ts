@@ -6,12 +6,19 @@ import { beforeEach, describe, expect, it } from 'vitest';
 const fleet = (name: string) => import(`../../console/fleet/${name}.ts`);
 const screen = (name: string) => import(`../../console/screens/services/${name}.ts`);
 const store = (name: string) => import(`../../console/store/${name}.ts`);
-const [{ plain }, { failures }, { gistOf }, { mirror, services }, { mirror: overrides }, { find }, unlike] =
-  await Promise.all([
-    ...['phrase', 'records', 'said', 'services'].map(fleet),
-    store('overrides'),
-    ...['find', 'unlike'].map(screen),
-  ]);
+const [
+  { plain },
+  { failures, markers, nodeRecords },
+  { gistOf },
+  { mirror, services },
+  { mirror: overrides },
+  { find },
+  unlike,
+] = await Promise.all([
+  ...['phrase', 'records', 'said', 'services'].map(fleet),
+  store('overrides'),
+  ...['find', 'unlike'].map(screen),
+]);
 const { commonOf, sentenceOf, sorted } = unlike;
 
 interface Named {
@@ -48,6 +55,7 @@ const sentences = (deciders = new Map()) =>
   sorted(services.value).unlike.map((each: Named) => `${each.service.name}: ${plain(sentenceOf(each, deciders))}`);
 
 beforeEach(() => {
+  for (const { state } of [mirror, failures, markers, nodeRecords, overrides]) state.value = 'ready';
   failures.pairs.value = new Map();
   overrides.pairs.value = new Map();
 });

@@ -93,10 +93,9 @@ function fileSteps({ failed, written }: Effects): Step[] {
 }
 
 /** A service that is unhealthy for another reason is no effect of the change. */
-function serviceSteps({ name, instances }: Service, { revision }: Change): Step[] {
-  const passing = instances.filter(({ state }) => state === 'up').length;
-  const detail = t('{n} of {all}', { n: passing, all: instances.length });
-  if (passing === instances.length && passing > 0) return [{ title: t('{name} is healthy', { name }), detail }];
+function serviceSteps({ name, healthy, total }: Service, { revision }: Change): Step[] {
+  const detail = t('{n} of {all}', { n: healthy, all: total });
+  if (healthy === total && healthy > 0) return [{ title: t('{name} is healthy', { name }), detail }];
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
   const isCause = problem !== undefined && findCause(problem)?.change.revision === revision;
   return isCause ? [{ title: problem.title, detail, state: 'bad' }] : [];

@@ -18,7 +18,7 @@ export function Legend(): JSX.Element {
           <span aria-hidden="true">
             <Ticks passing={0} failing={1} />
           </span>
-          {t('Unhealthy')}
+          {t('Unhealthy or expired')}
         </li>
         <li>
           <span aria-hidden="true">

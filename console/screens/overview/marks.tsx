@@ -1,6 +1,6 @@
 /** All instances at a glance, one column for each service; for a phone, where the wires have no room. */
 import type { JSX } from 'preact';
-import { services } from '../../fleet/services.ts';
+import { countTicks, services } from '../../fleet/services.ts';
 
 /** Columns that are still told apart on a phone. */
 const COLUMNS_MAX = 60;
@@ -12,21 +12,22 @@ const MARKS_MAX = 10;
 export function Marks(): JSX.Element | null {
   const all = services.value;
   if (all.length === 0 || all.length > COLUMNS_MAX) return null;
-  const highest = Math.min(MARKS_MAX, Math.max(...all.map(({ instances }) => instances.length)));
+  const highest = Math.min(MARKS_MAX, Math.max(...all.map(({ total }) => total)));
   const height = highest * MARK + 6;
   const width = Math.max(all.length, 40) * COLUMN;
   return (
     <svg class="sky" viewBox={`0 0 ${width} ${height}`} aria-hidden="true">
-      {all.map(({ name, instances }, i) => (
-        <path
-          key={name}
-          class={instances.every(({ state }) => state === 'failing') ? 'x' : undefined}
-          d={instances
-            .slice(0, MARKS_MAX)
-            .map((_, j) => `M${i * COLUMN + 1} ${height - 3 - j * MARK}h5`)
-            .join('')}
-        />
-      ))}
+      {all.map((service, i) => {
+        const { passing, failing, off } = countTicks(service);
+        const kinds = Object.entries({ x: failing, off, ok: passing }).flatMap(([kind, n]) =>
+          Array<string>(Math.min(n, MARKS_MAX)).fill(kind),
+        );
+        return kinds
+          .slice(0, MARKS_MAX)
+          .map((kind, j) => (
+            <path key={`${service.name} ${j}`} class={kind} d={`M${i * COLUMN + 1} ${height - 3 - j * MARK}h5`} />
+          ));
+      })}
     </svg>
   );
 }

@@ -1,12 +1,15 @@
 /** The first screen: what is wrong, the road from services to proxies, and what people have changed. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { blindSpots, isLoading } from '../../fleet/coverage.ts';
+import { files } from '../../fleet/files.ts';
 import { Lede } from '../../fleet/lede.tsx';
 import { cluster, clusterError } from '../../fleet/members.ts';
-import { followFleet, problems, wellText } from '../../fleet/problems.ts';
+import { followFleet, problems } from '../../fleet/problems.ts';
+import { nodes, services } from '../../fleet/services.ts';
 import { Wrong } from '../../parts/wrong.tsx';
-import { route } from '../../route.ts';
-import { t } from '../../text/text.ts';
+import { address, route } from '../../route.ts';
+import { count, t } from '../../text/text.ts';
 import './overview.css';
 
 /** Pages below the overview, which few visits need. */
@@ -50,7 +53,7 @@ function Overview(): JSX.Element {
   }
   return (
     <main id="main" class={worst === undefined ? 'over' : `over ${worst.level}-${worst.kind}`}>
-      {worst === undefined ? <Well /> : <Lede problem={worst} others={others} />}
+      {worst === undefined ? <Well /> : <Lede problem={worst} others={others} note={blindSpots.value} />}
       {deferred === undefined ? null : (
         <>
           <deferred.Road />
@@ -61,10 +64,30 @@ function Overview(): JSX.Element {
   );
 }
 
+/** The status while no problem is known. It claims health only for what has been read. */
 function Well(): JSX.Element {
+  const unknown = nodes.value.filter(({ state }) => state === 'unknown').length;
   return (
     <section class="lede" aria-label={t('Status')}>
-      <h1>{wellText()}</h1>
+      <h1>{describeHealth()}</h1>
+      {blindSpots.value !== '' ? (
+        <p class="warn">{blindSpots.value}</p>
+      ) : unknown === 0 || isLoading.value ? null : (
+        <p>
+          <a href={address('nodes')}>
+            {count(unknown, '{n} node does not report its status.', '{n} nodes do not report their status.')}
+          </a>
+        </p>
+      )}
     </section>
   );
+}
+
+function describeHealth(): string {
+  if (blindSpots.value !== '') return t('Health is unknown');
+  if (isLoading.value) return t('Loading…');
+  if (services.value.length === 0 && files.value.length === 0) return t('Cluster healthy');
+  const idle = services.value.filter(({ healthy }) => healthy === 0).length;
+  if (idle === 0) return t('All services healthy');
+  return count(idle, '{n} service has no instance in use', '{n} services have no instance in use');
 }

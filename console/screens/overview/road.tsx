@@ -5,7 +5,7 @@ import { files } from '../../fleet/files.ts';
 import { cluster, quorum } from '../../fleet/members.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
-import { type Service, services } from '../../fleet/services.ts';
+import { isFleetLoading, mirror, type Service, services } from '../../fleet/services.ts';
 import { address } from '../../route.ts';
 import { count, number, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
@@ -43,9 +43,9 @@ export function Road(): JSX.Element {
 }
 
 function ServiceHeads({ all, since }: { all: readonly Service[]; since: number | null | undefined }): JSX.Element {
-  const instances = all.flatMap((service) => service.instances);
-  const passing = instances.filter(({ state }) => state !== 'failing' && state !== 'invalid').length;
-  const broken = problems.value.filter(({ kind, level }) => kind === 'service' && level === 'bad').length;
+  const total = all.reduce((sum, service) => sum + service.total, 0);
+  const passing = all.reduce((sum, service) => sum + service.healthy, 0);
+  const broken = problems.value.filter(({ kind }) => kind === 'service').length;
   return (
     <div class="heads">
       <h2 id="road-services">
@@ -53,9 +53,7 @@ function ServiceHeads({ all, since }: { all: readonly Service[]; since: number |
       </h2>
       <h2>
         {t('Instances')}{' '}
-        <small>
-          {typeof since === 'number' ? t('as of {time}', { time: moment(since) }) : part(passing, instances.length)}
-        </small>
+        <small>{typeof since === 'number' ? t('as of {time}', { time: moment(since) }) : part(passing, total)}</small>
       </h2>
     </div>
   );
@@ -84,14 +82,15 @@ function FileHeads({ layout }: { layout: Layout }): JSX.Element {
       </h2>
       {hosts === 0 ? null : (
         <h2>
-          {t('Hosts')} <small>{number(hosts)}</small>
+          {t('Renderers')} <small>{number(hosts)}</small>
         </h2>
       )}
     </div>
   );
 }
 
-function NoServices(): JSX.Element {
+function NoServices(): JSX.Element | null {
+  if (isFleetLoading.value || mirror.state.value === 'failed') return null;
   return (
     <p class="soft">
       {t('No services are registered yet.')} <a href={address('services')}>{t('Register a service')}</a>

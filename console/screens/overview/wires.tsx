@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../fleet/problems.ts';
-import type { Service } from '../../fleet/services.ts';
+import { countTicks, type Service } from '../../fleet/services.ts';
 import { Ticks } from '../../parts/ticks.tsx';
 import { address } from '../../route.ts';
 import { fromText } from '../../store/bytes.ts';
@@ -58,16 +58,13 @@ function ThinLater({ band }: { band: Band }): JSX.Element {
   );
 }
 
-export function InstanceTicks({ service: { instances } }: { service: Service }): JSX.Element | null {
-  if (instances.length === 0) return <span />;
-  const passing = instances.filter(({ state }) => state === 'up').length;
-  const failing = instances.filter(({ state }) => state === 'failing').length;
-  return <Ticks passing={passing} failing={failing} off={instances.length - passing - failing} />;
+export function InstanceTicks({ service }: { service: Service }): JSX.Element | null {
+  return service.total === 0 ? <span /> : <Ticks {...countTicks(service)} />;
 }
 
-function reasonOf({ instances }: Service, { why, title }: Problem): string {
+function reasonOf({ instances, total }: Service, { why, title }: Problem): string {
   const failing = instances.filter(({ state }) => state === 'failing').length;
-  if (failing === 0) return title;
-  const text = t('{n} of {all} unhealthy', { n: failing, all: instances.length });
+  if (failing === 0) return why || title;
+  const text = t('{n} of {all} unhealthy', { n: failing, all: total });
   return why === '' ? text : t('{what}: {why}', { what: text, why });
 }

@@ -1,7 +1,7 @@
 /** The output of failing checks, shortened for lists. */
 import type { FailedCheck } from '../../../model/services/failure.ts';
-import type { Instance } from '../../fleet/instance.ts';
 import { refusedPort } from '../../fleet/said.ts';
+import type { Instance } from '../../fleet/services.ts';
 import { t } from '../../text/text.ts';
 
 export function summarizeCheck({ output }: FailedCheck): string {

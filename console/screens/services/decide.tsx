@@ -2,13 +2,15 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
-import type { Instance } from '../../fleet/instance.ts';
+import type { Instance } from '../../fleet/services.ts';
 import { Confirm } from '../../parts/confirm.tsx';
 import { planOverride, stepCommands, take } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 
 export interface Question {
   readonly kind: 'stop' | 'use' | 'weight';
+  /** For `stop`, the choice that the dialog begins with. */
+  readonly state?: OverrideState;
   /** Of one service. */
   readonly instances: readonly Instance[];
 }
@@ -21,13 +23,13 @@ export interface DecideProps {
   readonly onClose: () => void;
 }
 
-/** The host, or the address where several instances have the same one. */
-export const placeOf = ({ host, address }: Instance): string => host ?? address;
+/** The node, or the address if that is not known. */
+export const placeOf = ({ node, address, id }: Instance): string => node ?? address ?? id;
 
 export function Decide({ name, question, onError, onClose }: DecideProps): JSX.Element {
   const { kind, instances } = question;
-  const [decision, setDecision] = useState<OverrideState>('draining');
-  const [weight, setWeight] = useState(String(instances[0]!.weight ?? 1));
+  const [decision, setDecision] = useState(question.state ?? 'draining');
+  const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));
   const [reason, setReason] = useState('');
   const change = (): Override => {
     if (kind === 'weight') return { weight: weight.trim() === '' ? undefined : Number(weight) };

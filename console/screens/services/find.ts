@@ -1,6 +1,5 @@
-/** Finds services by name, tag, host, zone, address or id. All words must be there, in any order. */
-import type { Instance } from '../../fleet/instance.ts';
-import type { Service } from '../../fleet/services.ts';
+/** Finds services by name, tag, node, zone, address or id. All words must be there, in any order. */
+import type { Instance, Service } from '../../fleet/services.ts';
 
 export interface Found {
   readonly service: Service;
@@ -30,14 +29,16 @@ export function find(services: readonly Service[], wanted: string): Found[] {
 function textsOf(service: Service): Texts {
   let texts = known.get(service);
   if (texts === undefined) {
-    const { name, tags, instances } = service;
-    const common = [name, ...tags].join('\n').toLowerCase();
+    const { name, instances } = service;
+    const common = name.toLowerCase();
     texts = { service: common, instances: instances.map((instance) => `${common}\n${textOf(instance)}`) };
     known.set(service, texts);
   }
   return texts;
 }
 
-function textOf({ id, host = '', zone = '', address, addresses, attrs }: Instance): string {
-  return [id, host, zone, address, ...Object.values(addresses), ...Object.values(attrs)].join('\n').toLowerCase();
+function textOf({ id, node, zone, address, addresses, tags, attrs }: Instance): string {
+  return [id, node, zone, address, ...tags, ...Object.values(addresses), ...Object.values(attrs)]
+    .join('\n')
+    .toLowerCase();
 }

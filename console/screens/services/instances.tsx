@@ -1,18 +1,21 @@
 /** The instances of one service: where they run, how they did in the last minutes, and what can be decided for them. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Instance } from '../../fleet/instance.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
 import { describeError } from '../../fleet/said.ts';
+import type { Instance } from '../../fleet/services.ts';
 import { Growing } from '../../parts/growing.tsx';
+import { Icon } from '../../parts/icon.tsx';
 import { address } from '../../route.ts';
-import { number, t, time } from '../../text/text.ts';
+import { fromText } from '../../store/bytes.ts';
+import { list, number, t, time } from '../../text/text.ts';
 import { summarizeCheck } from './check-summary.ts';
 import { placeOf, type Question } from './decide.tsx';
 import type { Past } from './past.ts';
 import { type Course, courseOf } from './spans.ts';
 import { StateWord } from './state-word.tsx';
+import { versionOf } from './unlike.ts';
 
 /** Time that the lines show. */
 const SHOWN_MS = 15 * 60_000;
@@ -21,6 +24,7 @@ const REDRAW_MS = 15_000;
 const NEAR = 0.4;
 /** Rows that are drawn at once. */
 const ROWS = 100;
+const COLUMNS_MAX = 8;
 
 export interface InstancesProps {
   readonly instances: readonly Instance[];
@@ -35,25 +39,23 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
   const now = useNow();
   const from = now - SHOWN_MS;
   const change = past.reads.find(({ byProgram, time: at }) => !byProgram && at !== undefined && at > from);
-  const weight = usualOf(instances.map((instance) => instance.weight));
+  const weight = usualOf(instances.map(findWeight));
   const has = {
     zone: instances.some(({ zone }) => zone !== undefined),
     weight: instances.some((instance) => instance.weight !== undefined),
-    release: new Set(instances.map(({ release }) => release)).size > 1,
-    words: instances.some((instance) => listDetails(instance).length > 0),
+    release: new Set(instances.map(versionOf)).size > 1,
   };
   const at = change === undefined ? undefined : (change.time! - from) / SHOWN_MS;
   return (
     <table class="inst">
       <thead>
         <tr>
-          <th>{t('Host')}</th>
+          <th>{t('Node and ID')}</th>
           {has.zone ? <th>{t('Zone')}</th> : null}
-          <th>{t('Address')}</th>
+          <th>{instances.some(({ tags }) => tags.length > 0) ? t('Address and tags') : t('Address')}</th>
           {has.release ? <th>{t('Version')}</th> : null}
           {has.weight ? <th class="n">{t('Weight')}</th> : null}
           <th>{t('Status')}</th>
-          <th>{t('Since')}</th>
           <th class="span">
             <span>{at !== undefined && at < NEAR ? '' : time(from).slice(0, 5)}</span>
             {at === undefined ? null : (
@@ -63,7 +65,6 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
             )}
             <span>{at !== undefined && at > 1 - NEAR ? '' : time(now).slice(0, 5)}</span>
           </th>
-          {has.words ? <th>{t('Details')}</th> : null}
           {onAsk === undefined ? null : (
             <th>
               <span class="vh">{t('Actions')}</span>
@@ -81,7 +82,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
               <Row
                 key={instance.id}
                 {...{ instance, has, now, at, onAsk, isOff }}
-                isOdd={instance.weight !== weight}
+                isOdd={findWeight(instance) !== weight}
                 course={courseOf(instance, past, from, now)}
               />
             ))}
@@ -92,8 +93,13 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
   );
 }
 
-function listDetails({ checks, errors, isOverridePending }: Instance): string[] {
+/** An instance that is out of use will return with the weight of its override. */
+const findWeight = ({ weight, isInUse, override }: Instance): number | undefined =>
+  isInUse ? weight : (override.weight ?? weight);
+
+function listDetails({ checks, errors, heldBy, isOverridePending }: Instance): string[] {
   return [
+    ...(heldBy.length === 0 ? [] : [t('Expired, but still receiving traffic from {nodes}', { nodes: list(heldBy) })]),
     ...checks.map(summarizeCheck),
     ...errors.map((error) => t('Ignored {error}', { error: describeError(error) })),
     ...(isOverridePending ? [t('Override not applied: still receiving traffic')] : []),
@@ -102,7 +108,7 @@ function listDetails({ checks, errors, isOverridePending }: Instance): string[] 
 
 interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly instance: Instance;
-  readonly has: Readonly<Record<'zone' | 'release' | 'weight' | 'words', boolean>>;
+  readonly has: Readonly<Record<'zone' | 'release' | 'weight', boolean>>;
   readonly now: number;
   /** Where the last change by a person is on the line, from 0 to 1. */
   readonly at: number | undefined;
@@ -111,54 +117,85 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
 }
 
 function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps): JSX.Element {
-  const { id, keys, zone, weight, state, checks } = instance;
+  const { id, keys, zone, tags, state, checks } = instance;
+  const weight = findWeight(instance);
   const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
   const words = listDetails(instance).join('\n');
+  const action = (label: string, question: Omit<Question, 'instances'>) => (
+    <button
+      type="button"
+      class="btn small"
+      disabled={isOff}
+      onClick={() => onAsk?.({ ...question, instances: [instance] })}
+    >
+      {label}
+    </button>
+  );
   return (
-    <tr title={id}>
-      <td class="machine">
-        <b class="clip">{placeOf(instance)}</b>
-      </td>
-      {has.zone ? <td class="zone">{zone}</td> : null}
-      <td class="mono address">
-        {keys[0] === undefined ? instance.address : <a href={address('keys', keys[0])}>{instance.address}</a>}
-        {Object.entries(instance.addresses).map(([tag, other]) => (
-          <small key={tag}>
-            {other} {tag}
-          </small>
-        ))}
-      </td>
-      {has.release ? <td class="release">{instance.release}</td> : null}
-      {has.weight ? (
-        <td class="n weight">
-          {weight === undefined ? null : <Weight {...{ instance, weight, isOdd, onAsk, isOff }} />}
+    <>
+      <tr>
+        <td class="machine">
+          <b>{placeOf(instance)}</b>
+          <small class="mono">{id}</small>
         </td>
-      ) : null}
-      <td class="st">
-        <StateWord instance={instance} />
-      </td>
-      <td class="since">{course.since === undefined ? null : moment(course.since)}</td>
-      <td class="span">
-        <Line {...{ course, now, at }} />
-      </td>
-      {has.words ? (
-        <td class="says" title={checks.map(({ check, output }) => `${check}: ${output}`).join('\n')}>
-          {words}
+        {has.zone ? (
+          <td class="zone" data-label={t('Zone')}>
+            {zone}
+          </td>
+        ) : null}
+        <td class="mono address">
+          {keys[0] === undefined ? (
+            instance.address
+          ) : (
+            <a href={address('keys', fromText(keys[0]))}>{instance.address}</a>
+          )}
+          {Object.entries(instance.addresses).map(([tag, other]) => (
+            <small key={tag}>
+              {other} {tag}
+            </small>
+          ))}
+          {tags.length === 0 ? null : (
+            <ul class="tags" aria-label={t('Tags')}>
+              {[...new Set(tags)].map((tag) => (
+                <li key={tag}>{tag}</li>
+              ))}
+            </ul>
+          )}
         </td>
-      ) : null}
-      {onAsk === undefined ? null : (
-        <td class="n do">
-          <button
-            type="button"
-            class="btn small"
-            disabled={isOff}
-            onClick={() => onAsk({ kind: isOut ? 'use' : 'stop', instances: [instance] })}
-          >
-            {isOut ? t('Resume…') : t('Drain…')}
-          </button>
+        {has.release ? <td class="release">{versionOf(instance)}</td> : null}
+        {has.weight ? (
+          <td class="n weight" data-label={t('Weight')}>
+            {weight === undefined ? null : <Weight {...{ instance, weight, isOdd, onAsk, isOff }} />}
+          </td>
+        ) : null}
+        <td class="st">
+          <StateWord instance={instance} />
+          {course.since === undefined ? null : <small>{t('since {time}', { time: moment(course.since) })}</small>}
         </td>
+        <td class="span">
+          <Line {...{ course, now, at }} />
+        </td>
+        {onAsk === undefined ? null : (
+          <td class="n do">
+            {isOut ? (
+              action(t('Resume…'), { kind: 'use' })
+            ) : (
+              <>
+                {action(t('Drain…'), { kind: 'stop' })}
+                {action(t('Maintenance…'), { kind: 'stop', state: 'maintenance' })}
+              </>
+            )}
+          </td>
+        )}
+      </tr>
+      {words === '' ? null : (
+        <tr class="says">
+          <td colSpan={COLUMNS_MAX} title={checks.map(({ check, output }) => `${check}: ${output}`).join('\n')}>
+            {words}
+          </td>
+        </tr>
       )}
-    </tr>
+    </>
   );
 }
 
@@ -178,7 +215,7 @@ function Weight({ instance, weight, isOdd, onAsk, isOff }: WeightProps): JSX.Ele
       aria-label={t('Edit weight on {place}, currently {weight}', { place: placeOf(instance), weight })}
       onClick={() => onAsk({ kind: 'weight', instances: [instance] })}
     >
-      {number(weight)}
+      {number(weight)} <Icon shape="edit" />
     </button>
   );
 }

@@ -1,17 +1,18 @@
 /** All services: first those that differ from the others, with the reason, then the rest in as little room as possible. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
-import { useMemo } from 'preact/hooks';
+import { useLayoutEffect, useMemo } from 'preact/hooks';
 import { Said } from '../../fleet/lede.tsx';
-import { type Service, services } from '../../fleet/services.ts';
+import { countTicks, type Service, services } from '../../fleet/services.ts';
 import { Growing } from '../../parts/growing.tsx';
+import { Icon } from '../../parts/icon.tsx';
 import { Ticks } from '../../parts/ticks.tsx';
-import { address } from '../../route.ts';
+import { address, route } from '../../route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { count, number, t } from '../../text/text.ts';
 import { type Found, find } from './find.ts';
-import { commonOf, order, sentenceOf, type Unlike } from './unlike.ts';
+import { commonOf, isHealthy, order, sentenceOf, type Unlike } from './unlike.ts';
 
 const wanted = signal('');
 /** Rows, and names in columns, that are drawn at once. */
@@ -20,6 +21,10 @@ const NAMES = 300;
 
 export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Element {
   const all = services.value;
+  const linked = route.value.query.get('find');
+  useLayoutEffect(() => {
+    if (linked !== null) wanted.value = linked;
+  }, [linked]);
   return (
     <>
       <div class="top">
@@ -28,7 +33,7 @@ export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Ele
           class="field"
           type="search"
           value={wanted.value}
-          placeholder={t('Name, host, address or tag')}
+          placeholder={t('Name, node, address or tag')}
           aria-label={t('Search services')}
           onInput={(event) => {
             wanted.value = event.currentTarget.value;
@@ -53,24 +58,8 @@ function Sorted({ all, chosen }: ListProps): JSX.Element {
   const { unlike, alike } = order.value;
   return (
     <>
-      {unlike.length === 0 ? null : (
-        <section class="part">
-          <h2>
-            {t('Needs attention')} <small>{t('{n} of {all}', { n: unlike.length, all: all.length })}</small>
-          </h2>
-          <Growing
-            all={unlike}
-            size={ROWS}
-            piece={(entries, at) => (
-              <ul class="odd" key={at}>
-                {entries.map((entry) => (
-                  <UnlikeRow key={entry.service.name} entry={entry} isOpen={entry.service.name === chosen} />
-                ))}
-              </ul>
-            )}
-          />
-        </section>
-      )}
+      <Group title={t('Needs attention')} entries={unlike.filter((entry) => !isHealthy(entry))} {...{ all, chosen }} />
+      <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, chosen }} />
       {alike.length === 0 ? null : (
         <section class="part">
           <h2>
@@ -92,7 +81,10 @@ function Sorted({ all, chosen }: ListProps): JSX.Element {
                     >
                       {name}
                     </a>
-                    <span>{number(instances.length)}</span>
+                    <span class="state good">
+                      {number(instances.length)}
+                      <Icon shape="check" />
+                    </span>
                   </li>
                 ))}
               </ul>
@@ -101,6 +93,33 @@ function Sorted({ all, chosen }: ListProps): JSX.Element {
         </section>
       )}
     </>
+  );
+}
+
+function Group({
+  title,
+  entries,
+  all,
+  chosen,
+}: ListProps & { title: string; entries: readonly Unlike[] }): JSX.Element | null {
+  if (entries.length === 0) return null;
+  return (
+    <section class="part">
+      <h2>
+        {title} <small>{t('{n} of {all}', { n: entries.length, all: all.length })}</small>
+      </h2>
+      <Growing
+        all={entries}
+        size={ROWS}
+        piece={(piece, at) => (
+          <ul class="odd" key={at}>
+            {piece.map((entry) => (
+              <UnlikeRow key={entry.service.name} entry={entry} isOpen={entry.service.name === chosen} />
+            ))}
+          </ul>
+        )}
+      />
+    </section>
   );
 }
 
@@ -120,9 +139,8 @@ interface RowProps {
   readonly children: ComponentChildren;
 }
 
-function Row({ service: { name, instances }, isOpen, isBroken = false, children }: RowProps): JSX.Element {
-  const of = (...states: readonly string[]) => instances.filter(({ state }) => states.includes(state)).length;
-  const [passing, failing] = [of('up'), of('failing')];
+function Row({ service, isOpen, isBroken = false, children }: RowProps): JSX.Element {
+  const { name } = service;
   const classes = [isOpen && 'on', isBroken && 'broken'].filter(Boolean).join(' ');
   return (
     <li class={classes || undefined}>
@@ -135,9 +153,7 @@ function Row({ service: { name, instances }, isOpen, isBroken = false, children 
         {name}
       </a>
       <span>{children}</span>
-      {instances.length === 0 ? null : (
-        <Ticks passing={passing} failing={failing} off={instances.length - passing - failing} />
-      )}
+      {service.total === 0 ? null : <Ticks {...countTicks(service)} />}
     </li>
   );
 }
@@ -173,7 +189,7 @@ function Where({ found: { service, instances } }: { found: Found }): JSX.Element
   if (first === undefined) return <>{count(service.instances.length, '{n} instance', '{n} instances')}</>;
   return (
     <>
-      {first.host} <span class="mono">{first.address}</span>
+      {first.node} <span class="mono">{first.address}</span>
       {instances.length === 1 ? null : ` ${t('and {n} more', { n: instances.length - 1 })}`}
     </>
   );

@@ -116,9 +116,10 @@ const COLUMNS = ['zone', 'weight'];
 /** Different values of one attribute that are listed. */
 const VALUES_MAX = 8;
 
-function About({ service: { tags, instances } }: { service: Service }): JSX.Element | null {
-  const [first] = instances.flatMap(({ keys }) => keys);
-  if (first === undefined) return null;
+function About({ service: { instances } }: { service: Service }): JSX.Element | null {
+  const key = instances.find(({ keys }) => keys.length > 0)?.keys[0];
+  if (key === undefined) return null;
+  const first = fromText(key);
   const folder = first.slice(0, first.lastIndexOf('/') + 1);
   const attributes = new Map<string, Set<string>>();
   for (const { attrs } of instances) {
@@ -130,12 +131,6 @@ function About({ service: { tags, instances } }: { service: Service }): JSX.Elem
   return (
     <section class="part links">
       <dl class="facts wide">
-        {tags.length === 0 ? null : (
-          <div>
-            <dt>{t('Tags')}</dt>
-            <dd>{tags.join(t(', '))}</dd>
-          </div>
-        )}
         {[...attributes].map(([name, values]) => (
           <div key={name}>
             <dt>{name}</dt>

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { followFleet } from '../../fleet/problems.ts';
-import { mirror, prefixes, services, setPrefixes } from '../../fleet/services.ts';
+import { isFleetLoading, mirror, prefixes, services, setPrefixes } from '../../fleet/services.ts';
 import { usePanes } from '../../parts/panes.ts';
 import { Wrong } from '../../parts/wrong.tsx';
 import { route } from '../../route.ts';
@@ -27,7 +27,7 @@ export function Screen(): JSX.Element {
       ref={main}
       id="main"
       class={chosen === undefined ? 'two services' : 'two services chosen'}
-      aria-busy={mirror.state.value === 'reading'}
+      aria-busy={isFleetLoading.value}
     >
       <section class="pad list" aria-label={t('Services')}>
         {mirror.state.value === 'failed' ? (
@@ -61,7 +61,7 @@ function None(): JSX.Element | null {
   return (
     <>
       <h1 class="title">{t('Services')}</h1>
-      {mirror.state.value === 'reading' ? (
+      {isFleetLoading.value ? (
         <p class="part soft">{t('Loading…')}</p>
       ) : (
         <div class="part">

@@ -1,5 +1,5 @@
 /** How an instance did in the last minutes, as spans of time to draw. */
-import type { Instance } from '../../fleet/instance.ts';
+import type { Instance } from '../../fleet/services.ts';
 import type { Past } from './past.ts';
 import { idOf } from './recoveries.ts';
 
@@ -17,14 +17,16 @@ export interface Course {
 }
 
 export function courseOf({ id, state, since }: Instance, past: Past, from: number, now: number): Course {
-  if (state === 'invalid') return { spans: [], since: undefined };
+  if (state === 'invalid' || state === 'expired' || state === 'held') return { spans: [], since };
   const failed = failuresOf(id, past, now);
   const decision = past.decided.find((each) => each.id === id && each.before.state !== each.after.state);
   const out = state === 'draining' || state === 'maintenance' ? decision?.change.time : undefined;
   const began = beginningOf(id, past);
   const start = Math.max(from, Math.min(began ?? from, ...failed.map((span) => span.from)));
+  // Without a change that led to its state, nothing shows that the instance was healthy before.
+  const isExplained = state === 'up' || out !== undefined || (state === 'failing' && failed.length > 0);
   const spans: Span[] = [
-    { kind: 'ok', from: start, to: out ?? now },
+    { kind: isExplained ? 'ok' : 'off', from: start, to: out ?? now },
     ...failed.map((span): Span => ({ ...span, from: Math.max(from, span.from) })),
     ...(out === undefined ? [] : [{ kind: 'off' as const, from: Math.max(from, out), to: now }]),
   ];

@@ -1,11 +1,14 @@
 import type { JSX } from 'preact';
-import type { Instance, State } from '../../fleet/instance.ts';
-import { isFlapping } from '../../fleet/services.ts';
+import type { InstanceState } from '../../../model/fleet/instance-status.ts';
+import { type Instance, isFlapping } from '../../fleet/services.ts';
 import { Icon, type Shape } from '../../parts/icon.tsx';
 import { t } from '../../text/text.ts';
 
 /** `t` finds the texts here by their values. */
-const WORDS: Readonly<Record<Exclude<State, 'up'> | 'flapping', readonly [Shape, string, string]>> = {
+const WORDS: Readonly<Record<InstanceState | 'flapping', readonly [Shape, string, string]>> = {
+  up: ['check', 'Healthy', 'good'],
+  expired: ['fail', 'Expired', 'bad'],
+  held: ['behind', 'Held', 'warn'],
   failing: ['fail', 'Unhealthy', 'bad'],
   flapping: ['flap', 'Flapping', 'warn'],
   draining: ['drain', 'Drained', ''],
@@ -16,7 +19,6 @@ const WORDS: Readonly<Record<Exclude<State, 'up'> | 'flapping', readonly [Shape,
 
 export function StateWord({ instance }: { instance: Instance }): JSX.Element {
   const state = instance.state === 'up' && isFlapping(instance) ? 'flapping' : instance.state;
-  if (state === 'up') return <span class="soft">{t('Healthy')}</span>;
   const [shape, word, colour] = WORDS[state];
   return (
     <span

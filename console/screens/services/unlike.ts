@@ -3,10 +3,9 @@
  * services share is nothing to tell: on a single host, each of them has one instance.
  */
 import { computed } from '@preact/signals';
-import type { Instance } from '../../fleet/instance.ts';
 import { moment, type Phrase, phrase } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
-import { isFlapping, type Service, services } from '../../fleet/services.ts';
+import { countIn, countUnreachable, type Instance, isFlapping, type Service, services } from '../../fleet/services.ts';
 import type { Author } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
 import { summarizeFailures } from './check-summary.ts';
@@ -15,7 +14,9 @@ import { summarizeFailures } from './check-summary.ts';
 const KINDS = [
   'down',
   'gone',
+  'held',
   'fails',
+  'expired',
   'invalid',
   'pending',
   'out',
@@ -27,6 +28,13 @@ const KINDS = [
   'single',
 ] as const;
 export type Kind = (typeof KINDS)[number];
+
+/** Healthy services with a deliberate or harmless difference. */
+const NOTES: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
+export const isHealthy = ({ kind }: Unlike): boolean => NOTES.includes(kind);
+
+/** The attribute `release` or `version`. */
+export const versionOf = ({ attrs }: Instance): string | undefined => attrs.release ?? attrs.version;
 
 export interface Unlike {
   readonly service: Service;
@@ -79,22 +87,25 @@ function traitsOf(service: Service): Traits {
   if (traits === undefined) {
     const { instances } = service;
     const zones = new Set(instances.flatMap(({ zone }) => zone ?? [])).size;
-    traits = { kind: kindOf(instances), isSingle: instances.length === 1, zones: zones === 0 ? undefined : zones };
+    traits = { kind: kindOf(service), isSingle: instances.length === 1, zones: zones === 0 ? undefined : zones };
     known.set(service, traits);
   }
   return traits;
 }
 
-function kindOf(instances: readonly Instance[]): Kind | undefined {
-  if (instances.length === 0) return 'gone';
+function kindOf(service: Service): Kind | undefined {
+  const { instances, total } = service;
+  if (total === 0) return 'gone';
   const has = (...states: readonly string[]) => instances.some(({ state }) => states.includes(state));
+  if (has('held')) return 'held';
   if (has('failing')) return has('up') ? 'fails' : 'down';
+  if (countUnreachable(service) > 0) return 'expired';
   if (instances.some(({ errors }) => errors.length > 0)) return 'invalid';
   if (instances.some(({ isOverridePending }) => isOverridePending)) return 'pending';
   if (has('draining', 'maintenance')) return 'out';
   if (instances.some(isFlapping)) return 'flaps';
   if (has('starting')) return 'starts';
-  if (groupsOf(instances, ({ release }) => release).length > 1) return 'release';
+  if (groupsOf(instances, versionOf).length > 1) return 'release';
   return groupsOf(instances, ({ weight }) => weight).length > 1 ? 'weight' : undefined;
 }
 
@@ -123,8 +134,7 @@ function groupsOf<T extends string | number>(
 
 /** `deciders`: who has taken instances out of use, by `<name>/<id>`. */
 export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<string, Author>): Phrase {
-  const { instances, goneAt } = service;
-  const all = instances.length;
+  const { instances, goneAt, total: all } = service;
   switch (kind) {
     case 'gone':
       return goneAt === undefined
@@ -133,6 +143,10 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
     case 'down':
     case 'fails':
       return failing(service, kind === 'down');
+    case 'held':
+      return phrase(t('*{n} of {all} held*'), { n: countIn(service, 'held'), all });
+    case 'expired':
+      return phrase(t('*{n} of {all} expired*'), { n: countUnreachable(service), all });
     case 'invalid':
       return phrase(t('Invalid record'));
     case 'pending':
@@ -147,11 +161,10 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
         all,
       });
     case 'release':
-      return different(
-        groupsOf(instances, ({ release }) => release),
-        all,
-        [t('{n} of {all} on version {one}, the rest on {other}'), t('Mixed versions: {list}')],
-      );
+      return different(groupsOf(instances, versionOf), all, [
+        t('{n} of {all} on version {one}, the rest on {other}'),
+        t('Mixed versions: {list}'),
+      ]);
     case 'weight':
       return weights(service);
     case 'zone':
@@ -164,12 +177,12 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
   }
 }
 
-function failing({ instances }: Service, isDown: boolean): Phrase {
+function failing({ instances, total }: Service, isDown: boolean): Phrase {
   const failed = instances.filter(({ state }) => state === 'failing');
   const times = failed.flatMap(({ since }) => since ?? []);
   const values = {
     n: failed.length,
-    all: instances.length,
+    all: total,
     time: times.length === 0 ? '' : moment(Math.min(...times)),
   };
   const texts = isDown
@@ -197,8 +210,8 @@ function weights({ instances }: Service): Phrase {
   const groups = groupsOf(instances, ({ weight }) => weight);
   const [small, large] = groups;
   const [only] = small!.instances;
-  if (groups.length === 2 && small!.instances.length === 1 && only!.host !== undefined) {
-    const values = { host: only!.host, one: small!.value, other: large!.value };
+  if (groups.length === 2 && small!.instances.length === 1 && only!.node !== undefined) {
+    const values = { host: only!.node, one: small!.value, other: large!.value };
     return phrase(t('Weight {one} on {host}, {other} elsewhere'), values);
   }
   return different(groups, instances.length, [

@@ -67,4 +67,14 @@ export const fleet: Readonly<Record<string, string>> = {
   Created: '已创建',
   Deleted: '已删除',
   'Binary value changed': '二进制值已变更',
+  '*{name} is held*': '*{name} 处于保留状态*',
+  '*{name} has been held* since {time}': '自 {time} 起，*{name} 处于保留状态*',
+  '{n} of {all} instances expired, but still receive traffic from {nodes}.':
+    '{all} 个实例中有 {n} 个已过期，但仍在接收来自 {nodes} 的流量。',
+  '*{name} has no healthy instances*': '*{name} 没有健康的实例*',
+  '*{name} has lost {n} of {all} instances*': '*{name} 的 {all} 个实例中有 {n} 个已丢失*',
+  'Registrations from {nodes} expired.': '来自 {nodes} 的注册已过期。',
+  'Problems may be hidden: you do not have permission to read {prefixes}.':
+    '可能存在未显示的问题：你没有读取 {prefixes} 的权限。',
+  'Problems may be hidden: failed to read {prefixes}.': '可能存在未显示的问题：读取 {prefixes} 失败。',
 };

@@ -99,4 +99,8 @@ export const overview: Readonly<Record<string, string>> = {
   'Healthy instance': '健康实例',
   'Drained, in maintenance or starting': '已排空、维护中或启动中',
   Legend: '图例',
+  'Health is unknown': '健康状态未知',
+  '{n} services have no instance in use': '{n} 个服务没有正在使用的实例',
+  Renderers: '渲染器',
+  'Unhealthy or expired': '不健康或已过期',
 };

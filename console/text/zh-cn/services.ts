@@ -8,7 +8,7 @@ export const services: Readonly<Record<string, string>> = {
   '{n} instances': '{n} 个实例',
   '{n} services': '{n} 个服务',
   'Failed to load services.': '加载服务失败。',
-  'Name, host, address or tag': '名称、主机、地址或标签',
+  'Name, node, address or tag': '名称、节点、地址或标签',
   'Search services': '搜索服务',
   'No matching services.': '没有匹配的服务。',
   'No services are registered yet. Start an agent (roster registrator) to register services under these prefixes:':
@@ -89,4 +89,13 @@ export const services: Readonly<Record<string, string>> = {
   'Reset weight on {place}': '重置了 {place} 的权重',
   Unknown: '未知',
   '{n} unhealthy instances stopped reporting': '{n} 个不健康的实例已停止上报',
+  Expired: '已过期',
+  Held: '保留中',
+  '*{n} of {all} held*': '*{all} 个中有 {n} 个被保留*',
+  '*{n} of {all} expired*': '*{all} 个中有 {n} 个已过期*',
+  'Healthy, with differences': '健康，但存在差异',
+  'Maintenance…': '维护…',
+  'Node and ID': '节点和 ID',
+  'Address and tags': '地址和标签',
+  'Expired, but still receiving traffic from {nodes}': '已过期，但仍在接收来自 {nodes} 的流量',
 };

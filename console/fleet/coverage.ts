@@ -1,0 +1,31 @@
+/** Whether the console has read everything that a statement about health depends on. */
+import { computed } from '@preact/signals';
+import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
+import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
+import { FAILURES_PREFIX } from '../../model/services/failure.ts';
+import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
+import type { Mirror } from '../store/mirror.ts';
+import { list, t } from '../text/text.ts';
+import { filesMirror } from './files.ts';
+import { failures, markers, nodeRecords } from './records.ts';
+import { isFleetLoading, mirror, roots } from './services.ts';
+
+const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] => [
+  [mirror, roots.value],
+  [nodeRecords, [NODES_PREFIX]],
+  [markers, [MARKERS_PREFIX]],
+  [failures, [FAILURES_PREFIX]],
+  [filesMirror, [PUBLISHED_PREFIX]],
+]);
+
+export const isLoading = computed(() => isFleetLoading.value || filesMirror.state.value === 'reading');
+
+/** Names the prefixes that could not be read; '' if there are none. */
+export const blindSpots = computed(() => {
+  const failed = sources.value.filter(([{ state }]) => state.value === 'failed');
+  if (failed.length === 0) return '';
+  const values = { prefixes: list(failed.flatMap(([, prefixes]) => prefixes)) };
+  return failed.every(([source]) => source.isDenied)
+    ? t('Problems may be hidden: you do not have permission to read {prefixes}.', values)
+    : t('Problems may be hidden: failed to read {prefixes}.', values);
+});

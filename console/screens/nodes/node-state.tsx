@@ -1,0 +1,62 @@
+import type { JSX } from 'preact';
+import { minUnreachableSeconds } from '../../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../../model/fleet/node-status.ts';
+import { moment } from '../../fleet/phrase.ts';
+import { describeStaleness } from '../../fleet/said.ts';
+import { Icon } from '../../parts/icon.tsx';
+import { createLookup } from '../../parts/lookup.ts';
+import { readLease } from '../../store/leases.ts';
+import { count, list, t } from '../../text/text.ts';
+
+export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
+  const { state, stale, holds, hadInstances } = node;
+  const since = findUnreachableSince(node);
+  const details = [
+    ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: moment(since) })]),
+    ...(hadInstances === 0 ? [] : [count(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
+    ...(state === 'unknown' ? [t('No readable node record. Versions before 0.3.0 write none.')] : []),
+    ...stale.map(describeStaleness),
+    ...(holds.length === 0
+      ? []
+      : [
+          t('Holding expired instances of {services}.', {
+            services: list([...new Set(holds.map(({ service }) => service))]),
+          }),
+        ]),
+  ];
+  return (
+    <>
+      <Badge node={node} /> <span class="soft">{details.join(' ')}</span>
+    </>
+  );
+}
+
+function Badge({ node: { state, stale } }: { node: NodeStatus }): JSX.Element {
+  if (state === 'unknown' && stale.length === 0) return <span class="state">{t('Unknown')}</span>;
+  const [shape, color, text] =
+    state === 'unreachable'
+      ? (['fail', 'bad', t('Unreachable')] as const)
+      : stale.length > 0
+        ? (['behind', 'warn', t('Stale')] as const)
+        : (['check', 'good', t('Alive')] as const);
+  return (
+    <span class={`state ${color}`}>
+      <Icon shape={shape} />
+      {text}
+    </span>
+  );
+}
+
+const lookup = createLookup<number | undefined>();
+
+/** The remaining TTL of a record's lease dates the last renewal. */
+function findUnreachableSince({ processes }: NodeStatus): number | undefined {
+  const lease = processes.find(({ state }) => state === 'unreachable')?.lease;
+  if (lease === undefined || lease === '0') return undefined;
+  // A node may return and vanish again on the same lease.
+  return lookup(`${lease} ${Math.floor(Date.now() / 60_000)}`, async () => {
+    const { left, at } = await readLease(lease);
+    const seconds = minUnreachableSeconds(left);
+    return seconds === 0 ? undefined : at - 1000 * seconds;
+  });
+}

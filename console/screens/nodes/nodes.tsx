@@ -1,0 +1,141 @@
+/** The nodes that run agents and renderers, those with problems first. */
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../../model/fleet/node-status.ts';
+import { isLoading } from '../../fleet/coverage.ts';
+import { followFleet } from '../../fleet/problems.ts';
+import { nodeRecords } from '../../fleet/records.ts';
+import { nodes } from '../../fleet/services.ts';
+import { Growing } from '../../parts/growing.tsx';
+import { Wrong } from '../../parts/wrong.tsx';
+import { address, route } from '../../route.ts';
+import { toLossyText } from '../../store/bytes.ts';
+import { count, number, t } from '../../text/text.ts';
+import { NodeState } from './node-state.tsx';
+import './nodes.css';
+
+/** Rows that are drawn at once. */
+const ROWS = 100;
+
+const rank = ({ state, stale, holds }: NodeStatus): number =>
+  state === 'unreachable' ? 0 : stale.length + holds.length > 0 ? 1 : 2;
+
+export function Screen(): JSX.Element {
+  useEffect(followFleet, []);
+  const chosen = toLossyText(route.value.chosen ?? '');
+  const [query, setQuery] = useState(chosen);
+  useEffect(() => setQuery(chosen), [chosen]);
+  const all = isLoading.value ? undefined : nodes.value;
+  return (
+    <main id="main" class="pad" aria-busy={all === undefined}>
+      <div class="top">
+        <h1 class="title">{t('Nodes')}</h1>
+        <input
+          class="field"
+          type="search"
+          value={query}
+          placeholder={t('Name or version')}
+          aria-label={t('Search nodes')}
+          onInput={(event) => setQuery(event.currentTarget.value)}
+        />
+      </div>
+      <ReadError />
+      {all === undefined ? <p class="part soft">{t('Loading…')}</p> : <NodeTable all={all} query={query} />}
+    </main>
+  );
+}
+
+function ReadError(): JSX.Element | null {
+  if (nodeRecords.state.value !== 'failed') return null;
+  if (!nodeRecords.isDenied) return <Wrong what={t('Failed to load nodes.')} error={nodeRecords.error.value} />;
+  return (
+    <p class="part warn" role="alert">
+      {t('You do not have permission to read {prefix}, so unreachable nodes are not shown.', { prefix: NODES_PREFIX })}
+    </p>
+  );
+}
+
+function NodeTable({ all, query }: { all: readonly NodeStatus[]; query: string }): JSX.Element | null {
+  const found = useMemo(() => {
+    const words = query.toLowerCase().split(/\s+/);
+    const matches = all.filter(({ name, versions }) => {
+      const text = `${name} ${versions.join(' ')}`.toLowerCase();
+      return words.every((word) => text.includes(word));
+    });
+    return matches.sort((a, b) => rank(a) - rank(b));
+  }, [all, query]);
+  if (all.length === 0) {
+    if (nodeRecords.state.value === 'failed') return null;
+    return <p class="part soft">{t('No nodes yet. Agents, and renderers that run with --publish, appear here.')}</p>;
+  }
+  return (
+    <>
+      <p class="summary soft">{summarize(all)}</p>
+      {found.length === 0 ? (
+        <p class="soft">{t('No matching nodes.')}</p>
+      ) : (
+        <table class="nodes">
+          <thead>
+            <tr>
+              <th>{t('Node')}</th>
+              <th>{t('Runs')}</th>
+              <th>{t('Version')}</th>
+              <th class="n">{t('Instances')}</th>
+              <th>{t('Status')}</th>
+            </tr>
+          </thead>
+          <Growing
+            all={found}
+            size={ROWS}
+            end="tbody"
+            piece={(piece, start) => (
+              <tbody key={start}>
+                {piece.map((node) => (
+                  <Row key={node.name} node={node} />
+                ))}
+              </tbody>
+            )}
+          />
+        </table>
+      )}
+    </>
+  );
+}
+
+function summarize(all: readonly NodeStatus[]): string {
+  const [unreachable, unknown] = ['unreachable', 'unknown'].map(
+    (wanted) => all.filter(({ state }) => state === wanted).length,
+  );
+  return [
+    count(all.length, '{n} node', '{n} nodes'),
+    ...(unreachable === 0 ? [] : [t('{n} unreachable', { n: unreachable! })]),
+    ...(unknown === 0 ? [] : [t('{n} with unknown status', { n: unknown! })]),
+  ].join(t(', '));
+}
+
+function Row({ node }: { node: NodeStatus }): JSX.Element {
+  const { name, runs, versions, instances } = node;
+  const label = count(instances, '{n} instance', '{n} instances');
+  return (
+    <tr>
+      <td class="name">
+        <b>{name}</b>
+      </td>
+      <td class="runs">{runs.map((role) => (role === 'agent' ? t('Agent') : t('Renderer'))).join(t(', '))}</td>
+      <td class="version">{versions.join(t(', '))}</td>
+      <td class="n count">
+        {instances > 0 ? (
+          <a href={address('services', undefined, { find: name })} aria-label={label} data-label={label}>
+            <span>{number(instances)}</span>
+          </a>
+        ) : runs.includes('agent') ? (
+          <span>0</span>
+        ) : null}
+      </td>
+      <td class="status">
+        <NodeState node={node} />
+      </td>
+    </tr>
+  );
+}
