@@ -57,8 +57,9 @@ export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAUL
   }
   if (root === MARKERS_PREFIX) {
     const marker = readMarker(value);
-    const isRemoved = marker instanceof InvalidRecord || Object.keys(marker.leases).length === 0;
-    return isRemoved ? undefined : { kind: 'marker', key, lease, name, id };
+    // An instance under another prefix is never listed here, and must not look expired.
+    const isListed = !(marker instanceof InvalidRecord) && roots.some((each) => Object.hasOwn(marker.leases, each));
+    return isListed ? { kind: 'marker', key, lease, name, id } : undefined;
   }
   return { kind: 'instance', key, lease, name, id, record: readInstance(key.slice(root.length), value) };
 }
