@@ -4,6 +4,7 @@ import { beforeEach, expect, it } from 'vitest';
 
 /** Modules for a browser, whose types the tests do not have. */
 const load = (name: string) => import(`../../console/fleet/${name}.ts`);
+const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
   { cluster },
   { plain },
@@ -13,7 +14,7 @@ const [
   files,
 ] = await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(load));
 const templates = files.filesMirror;
-const { mirror: overrides } = await load('../store/overrides');
+const { mirror: overrides } = await loadStore('overrides');
 
 interface Problem {
   readonly title: string;
@@ -117,7 +118,7 @@ it('reports an unreachable node first, with the services that lost instances', (
 });
 
 it('does not take instances for expired while their keys are being read, or cannot be', () => {
-  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services': '7' } } });
+  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' } } });
   expect(problems.value).toMatchObject([{ title: 'geo has no healthy instances' }]);
   for (const state of ['reading', 'failed']) {
     registered.state.value = state;
@@ -125,10 +126,15 @@ it('does not take instances for expired while their keys are being read, or cann
   }
 });
 
+it('ignores the marker of an instance that is registered under another prefix', () => {
+  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/staging/': '7' } } });
+  expect(services.value).toEqual([]);
+});
+
 it('reports a held service and a stale reader', () => {
   const holds = [{ service: 'geo', instances: ['h2:geo:80'], since: SINCE }];
   const stale = [{ reader: 'keys', cause: 'permission denied' }];
-  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services': '7' } } });
+  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' } } });
   store(nodeRecords, {
     '/_roster/nodes/lb-1/renderer': { role: 'renderer', version: '0.3.0', holds, stale },
     '/_roster/nodes/lb-1/renderer/alive': '',

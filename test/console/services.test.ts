@@ -118,7 +118,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await list('Services').getByRole('heading', { name: 'Results 1 of 2' }).waitFor();
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
-    await list('shop').getByText('host-7').waitFor();
+    await list('shop').getByText('host-7', { exact: true }).waitFor();
     await page.keyboard.press('ArrowRight');
     expect(await focused()).toContain('host-7');
     await page.keyboard.press('Escape');
