@@ -194,7 +194,7 @@ export class Renderer {
       for (let retryMs = RETRY_MIN_MS; !signal.aborted; ) {
         // If the store did not answer, ask again soon instead of after the whole interval.
         await sleep(listed ? options.intervalMs : Math.min(retryMs, options.intervalMs), signal);
-        this.#catalog?.retain(new Set([...this.#sets.values()].flatMap(({ set }) => set.usedServices)));
+        this.#dropUnusedServices();
         listed = await cycle(true);
         retryMs = listed ? RETRY_MIN_MS : Math.min(retryMs * 2, RETRY_MAX_MS);
       }
@@ -207,6 +207,12 @@ export class Renderer {
       await this.#closeGroups();
       await Promise.all([mirror.close(), this.#catalog?.close()]);
     }
+  }
+
+  /** A render that has failed or is under way may not have reached all its services, whose held instances must stay. */
+  #dropUnusedServices(): void {
+    if (this.status().some(({ state }) => state !== 'in sync')) return;
+    this.#catalog?.retain(new Set([...this.#sets.values()].flatMap(({ set }) => set.usedServices)));
   }
 
   async #firstRenders(signal: AbortSignal): Promise<void> {

@@ -122,6 +122,10 @@ export class TemplateTargets implements KeyReader {
     // A dry run applies nothing, and nobody should wait for it.
     if (applied === undefined || this.#settings.noop) return { services: {} };
     const files = [...this.#units.values()].flatMap((unit) => unit.describeServices() ?? []);
+    // The file of an earlier run is still live, and a template that has never completed may use any service.
+    const isUnknown = [...this.#units.values()].some((unit) => unit.failed && unit.history.renderedAtMs === undefined);
+    if (isUnknown && this.#cache.mayCallService(this.resource.src))
+      files.push(new Map([[ALL_SERVICES, { address: '' }]]));
     if (this.#listing === undefined) return files.length === 0 ? {} : applied.describe(files);
     // The files speak for the services that they use. Any other is applied once it has caused no new or removed file.
     const listed = applied.capture(this.resource, this.#listing, new Set());

@@ -14,6 +14,7 @@ import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 /** Limit on the partials and included files of one template, including nested ones. */
 export const PARTIALS_MAX = 100;
 const MISSING = 'missing';
+const SERVICE_CALL = /\{\{[^{}]{0,200}\bservice\s/;
 
 /** The content of a template and of everything that it uses. */
 class Contents {
@@ -62,6 +63,8 @@ export class TemplateCache {
   readonly #cached = new Map<string, CachedTemplate>();
   /** Files that the last attempt to load a template has read or looked for, by the path of the template. */
   readonly #failed = new Map<string, ReadonlyMap<string, string>>();
+  /** The paths of the templates that seem to call `service`, including invalid ones. */
+  readonly #callingService = new Set<string>();
 
   /** `folder` contains the partials. */
   constructor(folder: string) {
@@ -88,6 +91,11 @@ export class TemplateCache {
       throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
     const { main, partials, included } = contents;
+    const callsService = [main, ...partials.values(), ...included.values()].some((content) =>
+      SERVICE_CALL.test(content.toString('latin1')),
+    );
+    if (callsService) this.#callingService.add(path);
+    else this.#callingService.delete(path);
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
     const template = cached?.contents.equals(contents)
       ? cached.template
@@ -105,10 +113,15 @@ export class TemplateCache {
     return [main, ...partials.values(), ...included.values()].map((content) => bytesToText(content));
   }
 
+  mayCallService(path: string): boolean {
+    return this.#callingService.has(path);
+  }
+
   /** Drops all other templates from the cache. */
   retain(paths: ReadonlySet<string>): void {
     for (const [id, { path }] of this.#cached) if (!paths.has(path)) this.#cached.delete(id);
     for (const path of this.#failed.keys()) if (!paths.has(path)) this.#failed.delete(path);
+    for (const path of this.#callingService) if (!paths.has(path)) this.#callingService.delete(path);
   }
 
   /** Called when a file has changed, even if its time has not. Returns the paths of all affected templates. */

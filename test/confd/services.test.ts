@@ -138,6 +138,18 @@ describe('service and services', () => {
     await Promise.all([shows('db', ''), shows('names', 'web ')]);
   });
 
+  it('stop watching a service that no template uses, and load it again on demand', async () => {
+    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    await define('web', IDS);
+    const renderer = shop.start({}, 20);
+    await shows('web', 'a ');
+    await shop.template('web', 'none');
+    await eventually(() => renderer.freshness).toBeUndefined();
+    await shop.put({ '/services/web/b': '10.0.0.2:80' });
+    await shop.template('web', IDS);
+    await shows('web', 'a b ');
+  });
+
   it('hold expired instances for each filter and across a restart, except with hold = false', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] }, b: { tags: ['green'] } });
     await define('all', IDS);
@@ -236,6 +248,15 @@ describe('the published services', () => {
     expect(shop.read('web')).toBe('a ');
     await define('web', IDS, 'reload_cmd = "true"');
     await eventually(() => verdict('web')).toBe('applied');
+  });
+
+  it('are not confirmed while a template that calls service has never run to its end', async () => {
+    await define('invalid', '{{range service "web"}}');
+    await define('early', `{{key "missing"}}${IDS}`);
+    await define('unrelated', '{{key "missing"}}');
+    const { verdict } = startPublishing();
+    const verdicts = () => Promise.all(['invalid', 'early', 'unrelated'].map((name) => verdict(name)));
+    await eventually(verdicts).toEqual(['failed', 'failed', 'unused']);
   });
 
   it('are limited to those that changed last', async () => {
