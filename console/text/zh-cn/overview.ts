@@ -53,7 +53,6 @@ export const overview: Readonly<Record<string, string>> = {
   'quorum requires {n}': '法定人数为 {n}',
   '{n} of {all} up to date': '{n}/{all} 已是最新',
   Instances: '实例',
-  Hosts: '主机',
   'No services are registered yet.': '暂无已注册的服务。',
   'Register a service': '注册服务',
   '{n} more unhealthy services': '另有 {n} 个服务不健康',

@@ -42,7 +42,6 @@ export const services: Readonly<Record<string, string>> = {
   Zone: '可用区',
   Address: '地址',
   Weight: '权重',
-  Since: '起始时间',
   Details: '详情',
   Actions: '操作',
   'Edit weight on {place}, currently {weight}': '编辑 {place} 的权重，当前为 {weight}',
