@@ -96,7 +96,7 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
 }
 
 /** A line to each member of a store. What is set or done concerns all of them. */
-export interface SlowLines extends Omit<SlowLine, 'endpoint'> {
+export interface SlowLines extends Omit<SlowLine, 'endpoint' | 'target'> {
   readonly endpoints: readonly string[];
   readonly lines: readonly SlowLine[];
 }
