@@ -4,10 +4,12 @@
  */
 
 import type { MarkerClient } from '../client/holds/marker-writer.ts';
+import type { NodeReporter } from '../client/presence/node-reporter.ts';
 import { engineAddress } from '../lib/host/docker/engine.ts';
 import { type Logger, silentLogger } from '../lib/host/log.ts';
 import type { Pem } from '../lib/host/pem.ts';
 import { sleep } from '../lib/host/wait.ts';
+import { groupBy } from '../model/fleet/group.ts';
 import type { Override } from '../model/services/override.ts';
 import { hostAddresses } from './address/host.ts';
 import { type AddressRule, hostIp } from './address/rules.ts';
@@ -159,10 +161,11 @@ export type AgentStore =
 
 /**
  * Starts an agent. Resolves as soon as it runs. It retries for as long as the store or the engine is unavailable.
+ * The agent starts and closes `reporter`.
  */
 export async function startAgent(
   options: AgentOptions,
-  parts: AgentStore & { readonly log?: Logger },
+  parts: AgentStore & { readonly log?: Logger; readonly reporter?: NodeReporter | undefined },
 ): Promise<RunningAgent> {
   const log = parts.log ?? silentLogger;
   const layouts = options.layouts ?? AGENT_DEFAULTS.layouts.map(parseLayout);
@@ -196,7 +199,12 @@ export async function startAgent(
       markers: markerClient && { client: markerClient, writer: options.markerWriter ?? options.hostname },
     },
   );
-  onChange = () => reconciler.trigger();
+  let counts: Record<string, number> | undefined;
+  parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
+  onChange = () => {
+    counts = undefined;
+    reconciler.trigger();
+  };
   let onOverridden = (): void => {};
   const overridden = options.overridden ? new Promise<void>((resolve) => (onOverridden = resolve)) : undefined;
   // The keys of a previous run must be taken over before they expire.
@@ -206,6 +214,7 @@ export async function startAgent(
   void Promise.race([complete, sleep(gatherMs, gathering.signal)]).then(() => {
     gathering.abort();
     reconciler.start();
+    parts.reporter?.begin();
   });
   return {
     ready: gathered.ready.then(() => {
@@ -233,10 +242,17 @@ export async function startAgent(
         await sleep(policy.ms, hurry);
       }
       // Remove the keys first, because a source that closes slowly must not keep dead services registered.
-      await reconciler.close(policy.kind === 'drain' ? 'release' : policy.kind);
+      await Promise.all([
+        reconciler.close(policy.kind === 'drain' ? 'release' : policy.kind),
+        parts.reporter?.close(policy.kind === 'restart'),
+      ]);
       await Promise.all([gathered.close(), saved]);
     },
   };
+}
+
+function countByName(services: Iterable<Service>): Record<string, number> {
+  return Object.fromEntries([...groupBy(services, ({ name }) => name)].map(([name, { length }]) => [name, length]));
 }
 
 /** The running sources and the health checks of their services. */

@@ -3,7 +3,9 @@
  * the settings are reloaded, it restarts the renderer. The caller handles signals.
  */
 import { resolveSrv } from 'node:dns/promises';
+import { resolve } from 'node:path';
 import type { EtcdClient } from '../../client/api.ts';
+import { Client } from '../../client/client.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
@@ -160,6 +162,7 @@ async function runSessions(
       const code = await runSession(running, AbortSignal.any([signal, restart.signal]), io, monitor);
       if (signal.aborted || next === undefined) return code;
     } finally {
+      if (next !== undefined && !isSameReporter(session.settings, next.settings)) await publisher?.reporter?.close();
       // The next session replaces the keys.
       await publisher?.close(next !== undefined && !signal.aborted);
       session.opened.close();
@@ -182,7 +185,18 @@ async function openPublisher({ settings, opened, log }: Session): Promise<Publis
   const { publish, onetime, nodeName } = settings;
   if (publish === 'none' || onetime || opened.store === undefined) return undefined;
   const { Publisher } = await import('./publisher.ts');
-  return new Publisher(opened.store, { node: nodeName, withOutput: publish === 'output', log });
+  const { NodeReporter } = await import('../../client/presence/node-reporter.ts');
+  const identity = resolve(settings.confDir);
+  const reporter =
+    opened.store instanceof Client
+      ? new NodeReporter(opened.store, { node: nodeName, role: 'renderer', identity, log })
+      : undefined;
+  return new Publisher(opened.store, { node: nodeName, withOutput: publish === 'output', reporter, log });
+}
+
+/** Otherwise no successor takes over the node record, and the renderer would be listed as unreachable. */
+function isSameReporter(before: Settings, after: Settings): boolean {
+  return after.publish !== 'none' && before.nodeName === after.nodeName && before.confDir === after.confDir;
 }
 
 async function runSession(
@@ -266,5 +280,9 @@ function makeRenderer(
     ...(io.onReady === undefined ? {} : { onReady: io.onReady }),
   });
   monitor?.watch(renderer);
+  publisher?.reporter?.addSources({
+    readers: () => ({ renderer: renderer.freshness }),
+    holds: () => renderer.holds ?? [],
+  });
   return renderer;
 }

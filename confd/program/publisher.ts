@@ -6,9 +6,11 @@ import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../client/api.ts';
 import { KeptKeys } from '../../client/presence/kept-keys.ts';
 import type { WantedPairs } from '../../client/presence/lease-writer.ts';
+import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
+import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import { type PublishedTemplate, publishedKey } from '../../model/renderer-report.ts';
 import type { StatusPublisher } from '../render/renderer.ts';
 
@@ -27,6 +29,8 @@ export interface PublisherOptions {
   node: string;
   /** Whether the outputs of the templates are published, too. */
   withOutput: boolean;
+  /** Started with the first reports, and closed with the publisher. */
+  reporter?: NodeReporter | undefined;
   log: Logger;
   /** Default: {@link STEADY_MS}. */
   steadyMs?: number;
@@ -34,6 +38,7 @@ export interface PublisherOptions {
 
 export class Publisher extends KeptKeys implements StatusPublisher {
   readonly withOutput: boolean;
+  readonly reporter: NodeReporter | undefined;
   protected override readonly title = 'the template reports';
   readonly #options: PublisherOptions;
   #read: () => readonly PublishedTemplate[] = () => [];
@@ -52,6 +57,8 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     super(client, { ttlSeconds: LEASE_SECONDS }, { watchPrefix, allowWriteOnly: true, backoff });
     this.#options = options;
     this.withOutput = options.withOutput;
+    this.reporter = options.reporter;
+    this.reporter?.addSources({ uses: () => listUsedServices([...this.#reports.values()]) });
     this.on('written', () => {
       this.#hasWarned = false;
     });
@@ -65,10 +72,10 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   }
 
   /** Removes the keys. With `leaveKeys`, they stay for up to {@link LEASE_SECONDS}, because another publisher follows. */
-  override close(leaveKeys = false): Promise<void> {
+  override async close(leaveKeys = false): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    return leaveKeys ? this.handOver() : super.close();
+    await Promise.all([leaveKeys ? this.handOver() : super.close(), this.reporter?.close(leaveKeys)]);
   }
 
   protected override wanted(): WantedPairs {
@@ -96,6 +103,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     });
     const values = new Map(reports.map(([key, report]) => [key, Buffer.from(JSON.stringify(report))]));
     this.#reports = new Map(reports);
+    this.reporter?.begin();
     if (isDeepStrictEqual(values, this.#values)) return;
     this.#values = values;
     this.reconcile();
@@ -113,6 +121,15 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     const { error, checkedAt } = isSame ? previous : template;
     return { ...template, failedAt, error, checkedAt, nextRetry: undefined };
   }
+}
+
+/** A template that has not run yet may use any service. */
+function listUsedServices(reports: readonly PublishedTemplate[]): string[] {
+  const names = reports.flatMap(({ template, services, otherServices, servicesTruncated }) => {
+    if (template === undefined) return [];
+    return services === undefined || otherServices || servicesTruncated ? EVERY_SERVICE : Object.keys(services);
+  });
+  return names.includes(EVERY_SERVICE) ? [EVERY_SERVICE] : [...new Set(names)];
 }
 
 /** For example `check`. */

@@ -6,6 +6,7 @@ import { catalogFile } from '../../client/holds/catalog-storage.ts';
 import { probeAnyAddress } from '../../client/holds/prober.ts';
 import type { Credentials } from '../../client/login.ts';
 import type { Readers } from '../../client/mirror/report.ts';
+import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { ListenAddress, TcpAddress } from '../../lib/http/address.ts';
 import { type AgentOptions, ownAddress, type RunningAgent } from '../agent.ts';
@@ -56,6 +57,8 @@ export interface ServerParts {
   /** Connects to the store as somebody else. */
   connect: (credentials: Credentials) => Client;
   overrides?: OverrideWatch | undefined;
+  /** Reports stale readers and holds. */
+  reporter?: NodeReporter | undefined;
   log: Logger;
 }
 
@@ -100,6 +103,8 @@ export async function openServers(
     catalog: catalog?.freshness,
     ...kv?.readers(),
   });
+  const holds = () => catalog?.holds ?? [];
+  parts.reporter?.addSources({ readers, holds });
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
   const xds = xdsListen === undefined ? undefined : new Usage();
   const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
@@ -109,7 +114,7 @@ export async function openServers(
   if (listen !== undefined) {
     const app = new Hono()
       .route('/', guard)
-      .route('/', endpoints(agent, { queries, xds, readers, holds: () => catalog?.holds ?? [] }))
+      .route('/', endpoints(agent, { queries, xds, readers, holds }))
       .route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }

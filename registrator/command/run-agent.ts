@@ -3,6 +3,7 @@
  * `--dry-run`.
  */
 import { type Command, Option } from 'commander';
+import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EngineError } from '../../lib/host/docker/engine.ts';
@@ -251,9 +252,15 @@ async function follow(
   const markers = flags.once ? undefined : store.client;
   // The state file belongs to the long-running agent, which may share the directory.
   const stateDir = flags.once ? undefined : flags.stateDir;
-  const agent = await startAgent({ ...options, sources, overridden, stateDir }, { registry, records, markers, log });
+  const { hostname: node, ttlSeconds } = options;
+  const reporter =
+    markers && new NodeReporter(markers, { node, role: 'agent', identity: stateDir ?? '', ttlSeconds, log });
+  const agent = await startAgent(
+    { ...options, sources, overridden, stateDir },
+    { registry, records, markers, reporter, log },
+  );
   const overrides = client && watchOverrides(client, agent, log);
-  const parts = { agent, api, store: store.client, connect: store.connect, overrides, log };
+  const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
     await overrides?.close();
     await agent.close({ kind: 'keep' });

@@ -1,5 +1,6 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import { type Command, InvalidArgumentError } from 'commander';
+import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
 import { type ExecOptions, runExec } from '../exec/exec.ts';
@@ -18,6 +19,7 @@ export interface ExecFlags extends ServiceFlags, StoreFlags {
   port?: number;
   attr: Record<string, string>;
   drain: number;
+  overrides: boolean;
   killAfter?: number;
   checkHttp?: string;
   checkGrpc?: true;
@@ -47,6 +49,7 @@ export function addExecFlags(command: Command): Command {
       'kill the command if it is still running this long after the stop signal (default: never)',
       duration,
     )
+    .option('--no-overrides', 'ignore operator overrides in the store')
     .optionsGroup('Health checks:')
     .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
     .option('--check-grpc', 'check the gRPC health service')
@@ -107,11 +110,17 @@ export async function runWrapped(
   if (context.onChange !== undefined) options.onChange = context.onChange;
   const log = makeLog(context, flags);
   const store = await openRegistry(storeSettings(flags, env, log));
+  const { client } = store;
+  // With --port 0, the port is no part of the identity, because it changes with each start.
+  const identity = `exec:${flags.name ?? words[0]}:${flags.id ?? wanted}`;
+  const { hostname: node, ttlSeconds } = options;
   try {
     return await runExec(options, {
       registry: store.registry,
-      records: store.client !== undefined,
-      markers: store.client,
+      records: client !== undefined,
+      markers: client,
+      overrides: flags.overrides ? client : undefined,
+      reporter: client && new NodeReporter(client, { node, role: 'agent', identity, ttlSeconds, log }),
       log,
       signals: context.signals ?? process,
       ...(context.stdio === undefined ? {} : { stdio: context.stdio }),

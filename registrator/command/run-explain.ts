@@ -42,7 +42,8 @@ async function explain(
     const account = describeContainer(facts, containerOptions(options));
     const print = context.write ?? ((text: string) => void process.stdout.write(text));
     const live = flags.listen === undefined ? undefined : await liveStates(flags.listen);
-    print(explainContainer({ name: containerName(container), state, account, live }, options.layouts ?? []));
+    const explained = { name: containerName(container), node: options.hostname, state, account, live };
+    print(explainContainer(explained, options.layouts ?? []));
     return state !== undefined && account.ports.some(({ services }) => services.length > 0) ? 0 : 1;
   } catch (error) {
     throw error instanceof EngineError

@@ -2,7 +2,10 @@
  * `roster registrator exec`: runs one command as a service. The service is registered when the command listens, drained
  * before a stop signal is passed on, and removed when the command ends. It can be process 1 of a container.
  */
+
 import { basename } from 'node:path';
+import type { KeyCalls } from '../../client/key-calls.ts';
+import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { collectOrphans } from '../../lib/host/orphans.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -11,6 +14,7 @@ import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../a
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import { anyAddress } from '../health/forbidden.ts';
 import { tcpProbe } from '../health/probes.ts';
+import { watchOverrides } from '../operate/overrides.ts';
 import type { Service, ServiceChange } from '../service.ts';
 import type { Sink, Source, SourceContext } from '../source.ts';
 import { ProcessGroup } from './process-group.ts';
@@ -49,6 +53,9 @@ export interface ExecOptions
 
 export type ExecParts = AgentStore & {
   log: Logger;
+  /** The store from which overrides are applied. */
+  overrides?: KeyCalls | undefined;
+  reporter?: NodeReporter | undefined;
   /** Source of signals, usually `process`. */
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
   /** Standard streams of the command; default: `inherit`. */
@@ -81,12 +88,15 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
       markerWriter,
       onChange,
       sources: [source],
+      overridden: parts.overrides !== undefined,
       sweepUnleased: false,
       coalesceMs: 0,
       callTimeoutMs: FAREWELL_MS,
     },
     parts,
   );
+  const overrides = parts.overrides && watchOverrides(parts.overrides, agent, log);
+  parts.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
   void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
   const stop = new Stop({
     signal: (name) => void group.signal(name),
@@ -117,7 +127,7 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
     await ready;
     return code;
   } finally {
-    await Promise.all([agent.close(), group.clean()]);
+    await Promise.all([agent.close(), overrides?.close(), group.clean()]);
     unlisten();
     stopReaping();
   }

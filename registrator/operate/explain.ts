@@ -8,6 +8,7 @@ import { type LiveStates, liveText } from './live.ts';
 
 export interface Explained {
   readonly name: string;
+  readonly node: string;
   /** Undefined if the container is not running. */
   readonly state: ServiceState | undefined;
   readonly account: ContainerAccount;
@@ -18,17 +19,17 @@ export interface Explained {
 /** Settings whose source is shown, if they are set, before the attributes. */
 const SHOWN = ['id', 'tags'] as const;
 
-export function explainContainer({ name, state, account, live }: Explained, layouts: readonly Layout[]): string {
+export function explainContainer({ name, node, state, account, live }: Explained, layouts: readonly Layout[]): string {
   if (state === undefined) return `${name} is not registered: it is not running\n`;
   if (account.reason !== undefined) return `${name} is not registered: ${account.reason}\n`;
   if (account.ports.length === 0) return `${name} is not registered: it does not publish or expose any ports\n`;
-  const lines = account.ports.flatMap((port) => portLines(port, { name, live }, layouts));
+  const lines = account.ports.flatMap((port) => portLines(port, { name, node, live }, layouts));
   return `${name} (${state})\n${lines.map((line) => `  ${line}\n`).join('')}`;
 }
 
 function portLines(
   port: PortAccount,
-  { name: container, live }: Pick<Explained, 'name' | 'live'>,
+  { name: container, node, live }: Pick<Explained, 'name' | 'node' | 'live'>,
   layouts: readonly Layout[],
 ): string[] {
   if (port.reason !== undefined) return [`${port.port} is not registered: ${port.reason}`];
@@ -36,7 +37,7 @@ function portLines(
     `${port.port} is registered as ${service.name} at ${formatEndpoint(service)}`,
     ...originLines(port, service, container).map((line) => `  ${line}`),
     ...(live === undefined ? [] : [`  ${liveText(live, service)}`]),
-    ...layouts.map((layout) => `  ${keyLine(layout, service)}`),
+    ...layouts.map((layout) => `  ${keyLine(layout, { ...service, node })}`),
   ]);
 }
 

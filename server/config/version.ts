@@ -2,12 +2,12 @@
  * The versions that this server reports. They contain only digits and dots, because clients parse and compare them
  * (Patroni, etcd3gw).
  */
+import { ROSTER_VERSION } from '../../core/util/roster-version.ts';
 
 /** The etcd release whose API Roster speaks. */
 export const ETCD_VERSION = '3.7.1';
 export const STORAGE_VERSION = '3.7.0';
-/** The release of Roster. A test compares it with package.json. */
-export const ROSTER_VERSION = '0.3.0';
+export { ROSTER_VERSION };
 
 /** Set by packaging/bundle.mjs. */
 declare const BUILD_COMMIT: string | undefined;

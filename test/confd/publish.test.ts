@@ -266,7 +266,12 @@ keys = ["/app"]
       const warnings = () => log.lines.filter((line) => line.startsWith('warn'));
       const refused = () => log.lines.filter((line) => line.includes('cannot publish')).length;
       await expect.poll(refused).toBeGreaterThan(1);
-      expect(warnings()).toEqual(['warn cannot publish template status; rendering continues']);
+      await expect
+        .poll(() => warnings().sort())
+        .toEqual([
+          'warn cannot publish template status; rendering continues',
+          'warn cannot report this node; rosterctl node list will not show its status',
+        ]);
       await ctl('put /app/a 2');
       await expect.poll(() => shop.read('x')).toBe('a=2');
       // Write permission is enough.

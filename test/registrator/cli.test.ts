@@ -91,7 +91,7 @@ describe('running', () => {
   });
   const pairs = async (): Promise<Record<string, string>> =>
     Object.fromEntries(
-      Object.entries((await contents(client, '/')).pairs).filter(([key]) => !key.startsWith('/_roster/holds/')),
+      Object.entries((await contents(client, '/')).pairs).filter(([key]) => !/^\/_roster\/(?:holds|nodes)\//.test(key)),
     );
 
   it('the agent registers the service of a file, and deregisters it on SIGTERM', async () => {

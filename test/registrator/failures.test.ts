@@ -1,5 +1,5 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { hostname, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
@@ -108,7 +108,7 @@ describe('why a service fails', () => {
         since,
         address: '10.0.0.1:80',
         agent: 'h1',
-        host: hostname(),
+        host: 'h1',
         zone: 'a',
         checks: [{ check: 'command sh', since, output: 'status 1: disk full' }],
       });
@@ -117,7 +117,7 @@ describe('why a service fails', () => {
       expect(await tell('geo')).toEqual({
         code: 1,
         stderr: '',
-        stdout: `geo/h1:geo:80 at 10.0.0.1:80 on ${hostname()} since ${record.since}\n  command sh: status 1: disk full\n`,
+        stdout: `geo/h1:geo:80 at 10.0.0.1:80 on h1 since ${record.since}\n  command sh: status 1: disk full\n`,
       });
       expect((await tell('other')).code).toBe(0);
       expect(JSON.parse((await tell('geo -w json')).stdout)).toMatchObject([{ kind: 'service', since: record.since }]);

@@ -44,9 +44,9 @@ it('an agent writes one record for all instances of a service', async () => {
   const agent = await startAgent(options, { client: client.etcd, log: recordingLog() });
   try {
     const keys = ['/config/new', '/config/shop/', '/config/tax'];
-    await expect.poll(records).toEqual({ 'shop/h1': { host, keys } });
+    await expect.poll(records).toEqual({ 'shop/h1': { host: 'h1', keys } });
     await writeFile(join(folder, 'all.toml'), lines[0]!);
-    await expect.poll(records).toEqual({ 'shop/h1': { host, keys: keys.slice(1) } });
+    await expect.poll(records).toEqual({ 'shop/h1': { host: 'h1', keys: keys.slice(1) } });
   } finally {
     await agent.close();
   }

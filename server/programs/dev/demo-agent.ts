@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { Client } from '../../../client/client.ts';
 import type { Credentials } from '../../../client/login.ts';
+import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent.ts';
 import { sourcesOfApi } from '../../../registrator/command/api-flags.ts';
@@ -39,7 +40,13 @@ export async function startSampleAgent(client: Client, host: string, files: stri
 
 /** Overrides are how the console drains an instance or changes its weight. */
 async function startWithOverrides(client: Client, settings: AgentOptions) {
-  const agent = await startAgent(settings, { client });
+  const reporter = new NodeReporter(client, {
+    node: settings.hostname,
+    role: 'agent',
+    identity: '',
+    log: silentLogger,
+  });
+  const agent = await startAgent(settings, { client, reporter });
   const overrides = watchOverrides(client, agent, silentLogger);
   const close = async (): Promise<void> => {
     await overrides.close();

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { Client } from '../../../client/client.ts';
 import { agentName } from '../../../client/own-name.ts';
+import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
@@ -115,7 +116,13 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   closers.push(async () => rendererClient.close());
   const rendering = workspace.renderers.map(({ host, confDir }) => {
     // The console shows the state of the templates.
-    const publisher = new Publisher(rendererClient, { node: host, withOutput: true, log: silentLogger });
+    const reporter = new NodeReporter(rendererClient, {
+      node: host,
+      role: 'renderer',
+      identity: '',
+      log: silentLogger,
+    });
+    const publisher = new Publisher(rendererClient, { node: host, withOutput: true, reporter, log: silentLogger });
     closers.push(() => publisher.close());
     const renderer = new Renderer(rendererClient, {
       confDir,

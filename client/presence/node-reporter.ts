@@ -1,0 +1,224 @@
+/**
+ * Keeps the record and the liveness key of one process (`model/fleet/node-record.ts`). The process works without them.
+ *
+ * A starting process takes over the keys of its name, so a restart leaves nothing behind. If their owner is still running,
+ * the older process moves on to `<name>#2` and so on. The number of records then equals the number of processes.
+ */
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { ROSTER_VERSION } from '../../core/util/roster-version.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { encodeUtf8 } from '../../model/byte-text.ts';
+import {
+  formatNodeKey,
+  NODE_RECORD_RENEWAL_SECONDS,
+  NODE_RECORD_TTL_SECONDS,
+  NODES_PREFIX,
+  type NodeRecord,
+  type NodeRole,
+  type ReportedStaleness,
+  writeNodeRecord,
+} from '../../model/fleet/node-record.ts';
+import { sha256 } from '../../model/sha256.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import type { Client } from '../client.ts';
+import { RETRY_MAX_MS } from '../mirror/mirror.ts';
+import type { Readers } from '../mirror/report.ts';
+import { textOf } from '../text/entry.ts';
+import { get, hasLease, pairAt, put } from '../txn.ts';
+import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
+import { hasCode, type WantedPairs } from './lease-writer.ts';
+
+/** Limit on the processes with one name on one node. */
+export const NAMESAKES_MAX = 100;
+/** Also the minimum time between two changes of the record. */
+const POLL_MS = 1_000;
+const RENEWAL_MS = NODE_RECORD_RENEWAL_SECONDS * 750;
+const DENIED_RETRY_MS = 60_000;
+
+type ReporterClient = EtcdClient & Pick<Client, 'leaseGrant' | 'leaseKeepAliveOnce' | 'leaseRevoke'>;
+
+export interface NodeReporterOptions {
+  readonly node: string;
+  readonly role: NodeRole;
+  /** Tells this process from others on the node, and is the same after a restart. Only its hash is stored. */
+  readonly identity: string;
+  readonly ttlSeconds?: number | undefined;
+  readonly log: Logger;
+  /** How long a reader may stay stale after the store has answered. Readers retry at least this often. */
+  readonly recoveryMs?: number;
+}
+
+/** Functions that return the current values of the record. */
+export interface ReportSources {
+  readonly services?: () => NodeRecord['services'];
+  readonly uses?: () => NodeRecord['uses'];
+  readonly holds?: () => NodeRecord['holds'];
+  readonly readers?: () => Readers;
+}
+
+export class NodeReporter extends KeptKeys {
+  protected override readonly title = 'the node record';
+  readonly #client: ReporterClient;
+  readonly #options: NodeReporterOptions;
+  readonly #name: string;
+  readonly #startedMs = Date.now();
+  #sources: ReportSources = {};
+  #slot = 1;
+  /** A key that another process has taken is only written again after a round without it. */
+  #isRetaking = false;
+  /** Set while this process owns the keys. */
+  #liveLease: bigint | undefined;
+  #recordLease: bigint | undefined;
+  #value = '';
+  /** When the store first answered although a reader was stale, by `performance.now()`. */
+  #answeredWhileStaleMs: number | undefined;
+  #wasStale = false;
+  #timers: NodeJS.Timeout[] | undefined;
+  #isDenied = false;
+  #hasWarned = false;
+
+  /** The caller closes the client after {@link close}. */
+  constructor(client: ReporterClient, options: NodeReporterOptions) {
+    super(client, { ttlSeconds: options.ttlSeconds ?? KEEP_TTL_SECONDS }, { backoff: new Backoff(250, RETRY_MAX_MS) });
+    this.#client = client;
+    this.#options = options;
+    this.#name = `${options.role}-${sha256(encodeUtf8(options.identity)).slice(0, 8)}`;
+  }
+
+  addSources(sources: ReportSources): void {
+    this.#sources = { ...this.#sources, ...sources };
+  }
+
+  /** Starts to report. Call it when the sources know their values, so that a restart does not change the record. */
+  begin(): void {
+    if (this.#timers !== undefined) return;
+    this.#timers = [setInterval(() => this.#poll(), POLL_MS), setInterval(() => this.#renew(), RENEWAL_MS)];
+    for (const timer of this.#timers) timer.unref();
+    this.#poll();
+  }
+
+  /** Removes both keys. With `isRestart`, they stay, and the node becomes unreachable unless a successor starts in time. */
+  override close(isRestart = false): Promise<void> {
+    for (const timer of this.#timers ?? []) clearInterval(timer);
+    this.#timers = [];
+    return isRestart ? this.handOver() : super.close();
+  }
+
+  protected override wanted(): WantedPairs {
+    if (this.#isRetaking || this.#slot > NAMESAKES_MAX) return new Map();
+    return new Map([[this.#key(true), Buffer.from(String(this.#startedMs))]]);
+  }
+
+  protected override async beforeWrite({ signal }: CallOptions): Promise<void> {
+    if (this.#isDenied) await sleep(DENIED_RETRY_MS, signal);
+    this.#isDenied = false;
+  }
+
+  protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
+    if (this.#wasStale) this.#answeredWhileStaleMs ??= performance.now();
+    if (this.#slot > NAMESAKES_MAX) return;
+    if (!this.#isRetaking && lease !== undefined) return this.#writeRecord(lease, options);
+    if (this.#isRetaking) this.#isRetaking = false;
+    else await this.#resolveConflict(options);
+    this.reconcile();
+  }
+
+  protected override async beforeRemoval(options: CallOptions): Promise<void> {
+    if (this.#liveLease === undefined) return;
+    try {
+      const read = await this.#client.txn({ success: [get(this.#key(true)), get(this.#key(false))] }, options);
+      const [liveness, record] = [pairAt(read, 0), pairAt(read, 1)];
+      if (liveness !== undefined && liveness.lease !== this.#liveLease) return;
+      const lease = record?.lease || this.#recordLease;
+      if (lease !== undefined) await this.#client.leaseRevoke(lease, options);
+    } catch (error) {
+      this.#options.log.debug({ error: messageOf(error) }, 'cannot remove the node record');
+    }
+  }
+
+  /** Warns once, and only about permissions: the process itself reports other trouble with the store. */
+  protected override reportProblem({ cause }: Error): void {
+    const { log } = this.#options;
+    if (cause instanceof RosterError && cause.status === GrpcStatus.ALREADY_EXISTS) return;
+    this.#answeredWhileStaleMs = undefined;
+    this.#isDenied = hasCode(cause, 'PermissionDenied');
+    if (this.#isDenied && !this.#hasWarned) {
+      const reason = `permission denied: the user needs readwrite permission on ${NODES_PREFIX}`;
+      log.warn({ reason }, 'cannot report this node; rosterctl node list will not show its status');
+      this.#hasWarned = true;
+    } else log.debug({ error: messageOf(cause) }, 'cannot report this node');
+  }
+
+  #key(isLiveness: boolean): string {
+    const process = this.#slot === 1 ? this.#name : `${this.#name}#${this.#slot}`;
+    return formatNodeKey({ node: this.#options.node, process, isLiveness });
+  }
+
+  #poll(): void {
+    const { services = () => ({}), uses = () => [], holds = () => [], readers = () => ({}) } = this.#sources;
+    const stale = findStale(readers());
+    const hasBecomeStale = stale.length > 0 && !this.#wasStale;
+    this.#wasStale = stale.length > 0;
+    if (!this.#wasStale) this.#answeredWhileStaleMs = undefined;
+    // Otherwise every process would write twice after each outage of the store.
+    const { role, recoveryMs = 2 * RETRY_MAX_MS } = this.#options;
+    const isLasting = performance.now() - (this.#answeredWhileStaleMs ?? Number.POSITIVE_INFINITY) >= recoveryMs;
+    const counts: NodeRecord['services'] = services();
+    const value = writeNodeRecord({
+      role,
+      version: ROSTER_VERSION,
+      instances: Object.values(counts).reduce((sum, count) => sum + count, 0),
+      services: counts,
+      uses: uses(),
+      stale: isLasting ? stale : [],
+      holds: holds(),
+    });
+    if (value === this.#value && !hasBecomeStale) return;
+    this.#value = value;
+    this.reconcile();
+  }
+
+  /** A failure shows in the next comparison with the store. */
+  #renew(): void {
+    if (this.#recordLease !== undefined) this.#client.leaseKeepAliveOnce(this.#recordLease).catch(() => {});
+  }
+
+  async #writeRecord(liveLease: bigint, options: CallOptions): Promise<void> {
+    this.#liveLease = liveLease;
+    const key = this.#key(false);
+    const stored = pairAt(await this.#client.txn({ success: [get(key)] }, options), 0);
+    if (stored === undefined || stored.lease !== this.#recordLease) {
+      this.#recordLease = await this.#chooseLease([stored?.lease, this.#recordLease], options);
+    }
+    if (stored?.lease === this.#recordLease && textOf(stored.value) === this.#value) return;
+    const success = [put(key, Buffer.from(this.#value), this.#recordLease)];
+    await this.#client.txn({ compare: [hasLease(this.#key(true), liveLease)], success }, options);
+  }
+
+  /** Prefers the lease of the predecessor, which would otherwise stay in the store for days. */
+  async #chooseLease(candidates: readonly (bigint | undefined)[], options: CallOptions): Promise<bigint> {
+    for (const id of candidates) {
+      if (id && (await this.#client.leaseKeepAliveOnce(id, options)).TTL === NODE_RECORD_TTL_SECONDS) return id;
+    }
+    return (await this.#client.leaseGrant(NODE_RECORD_TTL_SECONDS, options)).ID;
+  }
+
+  /** An earlier process has the key if it has just moved here, or if a restore has brought its key back. */
+  async #resolveConflict(options: CallOptions): Promise<void> {
+    const holder = pairAt(await this.#client.txn({ success: [get(this.#key(true))] }, options), 0);
+    if (holder === undefined) return;
+    this.#isRetaking = Number(textOf(holder.value)) < this.#startedMs;
+    if (this.#isRetaking) return;
+    this.#liveLease = undefined;
+    this.#recordLease = undefined;
+    if (++this.#slot <= NAMESAKES_MAX) return;
+    this.#options.log.warn({}, `cannot report this node: more than ${NAMESAKES_MAX} processes have the same name`);
+  }
+}
+
+function findStale(readers: Readers): ReportedStaleness[] {
+  return Object.entries(readers).flatMap(([reader, freshness]) =>
+    freshness?.state === 'stale' ? { reader, cause: freshness.cause, since: freshness.confirmedAt?.toISOString() } : [],
+  );
+}
