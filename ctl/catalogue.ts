@@ -144,8 +144,12 @@ export const beyond: readonly Group[] = [
     load: async () => (await import('./diagnose/top.ts')).addTopCommand,
   },
   {
-    commands: { service: 'Manages the instances of a service' },
+    commands: { service: 'Lists, drains and waits for the instances of services' },
     load: async () => (await import('./services/command.ts')).addServiceCommand,
+  },
+  {
+    commands: { node: 'Lists, drains and resumes the hosts of agents and renderers' },
+    load: async () => (await import('./services/node-command.ts')).addNodeCommand,
   },
   {
     commands: { failing: 'Lists failing services and files with their errors' },

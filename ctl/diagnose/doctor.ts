@@ -13,6 +13,7 @@ import { unsupported } from '../output/print.ts';
 import { wrapped } from '../past/history-table.ts';
 import { beforeUpgrade, type Note } from './before-upgrade.ts';
 import { type Examination, type Examined, findings } from './findings.ts';
+import { examineNodes } from './fleet-trouble.ts';
 import { isRoster, readProblems, readReserves } from './problems.ts';
 
 /** Reads per member; the fastest shows its distance. */
@@ -45,6 +46,10 @@ async function doctor(context: Context, upgrade: boolean): Promise<void> {
   const examined = await Promise.all(asked.map((endpoint) => examine(context, endpoint)));
   const examination = { members, examined, given: endpoints, certificate: ownCertificate(context) };
   const found: Note[] = [...findings(examination), ...(upgrade ? beforeUpgrade(examination) : [])];
+  // Without a readable member, the findings above already say what is wrong.
+  if (examined.some(({ status, readProblem }) => status !== undefined && readProblem === undefined)) {
+    found.push(...(await examineNodes(context)));
+  }
   const isWrong = found.some(({ severity }) => severity === 'wrong');
   if (format === 'json') context.print(JSON.stringify(found));
   else {

@@ -7,11 +7,15 @@ import { PUBLISHED_PREFIX, publishingNode, readPublished } from '../../model/ren
 import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readRecords } from '../keys/read-records.ts';
+import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
+import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
+import { listNames } from '../services/wording.ts';
+import { NODES_DENIED, readNodes } from './fleet-trouble.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {
-  readonly kind: 'service' | 'file';
+  readonly kind: 'service' | 'file' | 'node' | 'hold' | 'reader';
   readonly name: string;
   readonly id?: string;
   readonly host: string;
@@ -26,7 +30,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances and stale\nreaders.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => failing(context, service));
 }
@@ -40,7 +44,7 @@ async function failing(context: Context, service: string | undefined): Promise<v
   const prefix = `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`;
   const instances = await readRecords(context, prefix, instance);
   const files = service === undefined ? await readRecords(context, PUBLISHED_PREFIX, file) : [];
-  const troubles = [...instances, ...files.flat()];
+  const troubles = [...instances, ...files.flat(), ...(await findNodeTroubles(context, service))];
   if (format === 'json') context.print(JSON.stringify(troubles));
   else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
   if (troubles.length > 0) throw new CommandError('');
@@ -51,7 +55,9 @@ function instance(key: string, text: string): Trouble | undefined {
   const record = readFailure(text);
   if (record === undefined) return undefined;
   const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
-  const { host, address, since, checks } = record;
+  const { agent, address, since, checks } = record;
+  // Agents of 0.2.0 ignore --hostname in `host`.
+  const host = agent || record.host;
   const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
   return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
 }
@@ -65,13 +71,48 @@ function file(key: string, text: string): Trouble[] | undefined {
   return [{ kind: 'file', name: dest ?? resource, host: publishingNode(key), since, reasons: [error] }];
 }
 
-function linesOf({ name, id, host, address, since, reasons }: Trouble): string[] {
+function linesOf({ kind, name, id, host, address, since, reasons }: Trouble): string[] {
   const place = address === undefined ? '' : ` at ${address}`;
-  const head = `${id === undefined ? name : `${name}/${id}`}${place} on ${host}${since === undefined ? '' : ` since ${since}`}`;
+  const subject = kind === 'node' ? `node ${name}` : `${id === undefined ? name : `${name}/${id}`}${place} on ${host}`;
+  const head = `${subject}${since === undefined ? '' : ` since ${since}`}`;
   return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
 }
 
-/** Anybody with write permission could have written the record, and a terminal obeys control characters. */
-function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, ' ').trimEnd();
+/** With `service`, only the nodes that had it and its holds. */
+async function findNodeTroubles(context: Context, service: string | undefined): Promise<Trouble[]> {
+  const nodes = await readNodes(context);
+  if (nodes === undefined) {
+    context.warn(`Warning: ${NODES_DENIED}`);
+    return [];
+  }
+  const unreachable = nodes.filter(({ processes }) =>
+    processes.some(
+      ({ state, services }) => state === 'unreachable' && (service === undefined || Object.hasOwn(services, service)),
+    ),
+  );
+  const seconds = await measureUnreachable(context, unreachable);
+  return [
+    ...unreachable.map((node): Trouble => {
+      const { name } = node;
+      return { kind: 'node', name, host: name, reasons: [describeUnreachable(node, seconds.get(name))] };
+    }),
+    ...nodes.flatMap(({ name: host, holds }) =>
+      holds
+        .filter((hold) => service === undefined || hold.service === service)
+        .map(({ service: name, instances, since }): Trouble => {
+          return { kind: 'hold', name, host, since, reasons: [`holding expired instances: ${listNames(instances)}`] };
+        }),
+    ),
+    ...(service === undefined ? nodes : []).flatMap(({ name: host, stale }) =>
+      stale.map(
+        ({ reader: name, cause, since }): Trouble => ({
+          kind: 'reader',
+          name,
+          host,
+          since,
+          reasons: [`stale (${cause})`],
+        }),
+      ),
+    ),
+  ];
 }

@@ -1,0 +1,81 @@
+/** Tables without frames that fit the terminal. In a pipe, each row stays on one line for grep. */
+import type { Context } from '../context.ts';
+import { wrapped } from '../past/history-table.ts';
+
+const GAP = '  ';
+/** A narrower last column moves to a line of its own. */
+const WRAP_WIDTH_MIN = 20;
+
+export interface Column<Row> {
+  readonly title: string;
+  readonly cell: (row: Row) => string | number | undefined;
+  /** Omitted if it is empty in every row, and moved to a second line if the terminal is too narrow. */
+  readonly isOptional?: boolean;
+}
+
+interface Filled {
+  readonly title: string;
+  readonly isOptional: boolean;
+  readonly cells: readonly string[];
+  readonly width: number;
+}
+
+/** Anybody with write permission could have written the text, and a terminal obeys control characters. */
+export function printable(text: string): string {
+  return text
+    .replace(/[\p{Cc}\p{Zl}\p{Zp}]/gu, ' ')
+    .replace(/[\p{Bidi_Control}\p{Cs}]/gu, '?')
+    .trimEnd();
+}
+
+export const terminalWidth = ({ io }: Context): number =>
+  (io.stdout as { columns?: number }).columns || Number.POSITIVE_INFINITY;
+
+/** Prints a sentence. Its leading spaces also indent the lines onto which it wraps. */
+export function printText(context: Context, text: string): void {
+  const line = printable(text);
+  const width = terminalWidth(context);
+  const indent = ' '.repeat(Math.min(line.length - line.trimStart().length, WRAP_WIDTH_MIN));
+  const room = Math.max(width - indent.length - GAP.length, WRAP_WIDTH_MIN);
+  context.print(line.length <= width ? line : indent + wrapped(line.trimStart(), room).join(`\n${indent}${GAP}`));
+}
+
+/** The last column is free text, which wraps. Other cells are never cut, because users copy them. */
+export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readonly Row[], width: number): string[] {
+  const filled = columns.map((column) => fill(column, rows));
+  const last = filled.pop()!;
+  const shown = filled.filter(({ isOptional, cells }) => !isOptional || cells.some(Boolean));
+  const moved: Filled[] = [];
+  const measure = (): number => shown.reduce((sum, column) => sum + column.width + GAP.length, 0);
+  for (const column of shown.filter(({ isOptional }) => isOptional).reverse()) {
+    if (measure() - GAP.length > width) moved.unshift(...shown.splice(shown.indexOf(column), 1));
+  }
+  const indent = ' '.repeat(measure());
+  const room = width - indent.length;
+  const isBeside = room >= Math.min(WRAP_WIDTH_MIN, last.width);
+  const wrap = (text: string, max: number): string[] => (text.length <= max ? [text] : wrapped(text, max));
+  const join = (cell: (column: Filled) => string, end: string): string =>
+    [...shown.map((column) => cell(column).padEnd(column.width)), end].join(GAP).trimEnd();
+  const lines = [join(({ title }) => title, isBeside && last.cells.some(Boolean) ? last.title : '')];
+  for (const [at, text] of last.cells.entries()) {
+    const [first = '', ...more] = isBeside ? wrap(text, room) : [];
+    lines.push(
+      join(({ cells }) => cells[at] || '-', first),
+      ...more.map((line) => indent + line),
+    );
+    const labeled = moved.flatMap(({ title, cells }) => (cells[at] ? `${title.toLowerCase()} ${cells[at]}` : []));
+    const below = [...labeled, isBeside ? '' : text].filter(Boolean).join('; ');
+    if (below !== '')
+      lines.push(...wrap(below, Math.max(width - GAP.length, WRAP_WIDTH_MIN)).map((line) => GAP + line));
+  }
+  return lines;
+}
+
+function fill<Row>({ title, cell, isOptional = false }: Column<Row>, rows: readonly Row[]): Filled {
+  const cells = rows.map((row) => printable(String(cell(row) ?? '')));
+  return { title, isOptional, cells, width: cells.reduce((max, { length }) => Math.max(max, length), title.length) };
+}
+
+export function printColumns<Row>(context: Context, columns: readonly Column<Row>[], rows: readonly Row[]): void {
+  context.print(formatColumns(columns, rows, terminalWidth(context)).join('\n'));
+}

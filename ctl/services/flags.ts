@@ -1,0 +1,23 @@
+/** Flags and help that the service and node commands share. */
+import type { Command } from 'commander';
+import { timeoutOption } from './wait-until.ts';
+
+export function addSubcommand(parent: Command, usage: string, description: string, help: string): Command {
+  return parent
+    .command(usage)
+    .description(description)
+    .option(
+      '--prefix <prefix>',
+      'prefix of a layout; repeatable (default: /services and /catalog)',
+      (prefix: string, earlier?: readonly string[]) => [...(earlier ?? []), prefix],
+    )
+    .addHelpText('after', `\n${help}`);
+}
+
+export function addWaitFlags(command: Command): Command {
+  return command.option('--wait', 'wait until every renderer has removed the instances').addOption(timeoutOption());
+}
+
+export const UNCONFIRMED_HELP = 'Exits with code 1 if nothing matches, or no agent applies the change in time.';
+export const RENDERED_HELP =
+  'Waiting for renderers fails if none reports the service (--publish), or if one\nthat uses it is stale or unreachable.';

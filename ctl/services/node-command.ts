@@ -1,0 +1,39 @@
+/** node: the subcommands and their flags. */
+import type { Command } from 'commander';
+import type { Context } from '../context.ts';
+import { type ChangeFlags, DRAIN, RESUME } from './change.ts';
+import { addSubcommand, addWaitFlags, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
+import { changeNode, forgetNode, listNodes } from './nodes.ts';
+import type { PrefixFlags } from './read-fleet.ts';
+
+export function addNodeCommand(program: Command, context: Context): void {
+  const node = program.command('node').description('Lists, drains and resumes the hosts of agents and renderers');
+  addSubcommand(
+    node,
+    'list',
+    'Lists nodes with their versions and status',
+    'A node that vanished stays listed as unreachable for three days. The status is\nunknown if the node has no record, as with agents before 0.3.0.\nExits with code 0 whatever the status.',
+  ).action((flags: PrefixFlags) => listNodes(context, flags));
+  addWaitFlags(
+    addSubcommand(
+      node,
+      'drain <name>',
+      'Drains the instances that a node has now',
+      `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}\n${RENDERED_HELP}\n\nExample:\n  $ rosterctl node drain app-2 -m "kernel upgrade" --wait`,
+    ),
+  ).action((name: string, flags: ChangeFlags) => changeNode(context, name, DRAIN, flags));
+  addSubcommand(
+    node,
+    'resume <name>',
+    'Resumes the drained instances of a node',
+    `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}`,
+  ).action((name: string, flags: ChangeFlags) => changeNode(context, name, RESUME, flags));
+  node
+    .command('forget <name>')
+    .description('Removes the records of unreachable processes on a node')
+    .addHelpText(
+      'after',
+      '\nHeld instances stay; release them with "rosterctl service forget".\nExits with code 1 if the node has no unreachable process.',
+    )
+    .action((name: string) => forgetNode(context, name));
+}

@@ -1,0 +1,108 @@
+/** Whether the files that use a service have its current instances, and whether their renderers can be trusted. */
+import { groupBy } from '../../model/fleet/group.ts';
+import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../model/fleet/node-status.ts';
+import { checkRendered } from '../../model/fleet/rendered.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import type { InstanceRecord } from '../../model/services/layout.ts';
+import type { View } from './read-fleet.ts';
+import type { Verdict } from './wait-until.ts';
+import { listNames } from './wording.ts';
+
+export interface RenderedFile {
+  readonly node: string;
+  /** Undefined if the entry is about the renderer as a whole. */
+  readonly path?: string;
+  /** A `failed` file may still succeed. Waiting does not help one that is `unconfirmed`. */
+  readonly state: 'applied' | 'pending' | 'failed' | 'unconfirmed';
+  readonly reason?: string;
+}
+
+/** The valid records of a service in all layouts. */
+export function instanceRecords({ records }: View, service: string): InstanceRecord[] {
+  return records.flatMap((part) =>
+    part.kind !== 'instance' || part.name !== service || part.record instanceof InvalidRecord ? [] : part.record,
+  );
+}
+
+/** With `removedIds`, other held instances may stay in the files. */
+export function listRenderedFiles(view: View, service: string, removedIds?: readonly string[]): RenderedFile[] {
+  const instances = instanceRecords(view, service);
+  const reporting = new Set<string>();
+  const files = view.records.flatMap((part): RenderedFile | [] => {
+    if (part.kind !== 'file' || part.record === undefined) return [];
+    const { node, record } = part;
+    reporting.add(node);
+    const rendered = checkRendered(record, service, instances, removedIds);
+    if (rendered.state === 'unused') return [];
+    const isUnreported = rendered.state === 'failed' && record.services === undefined;
+    return {
+      node,
+      path: record.dest ?? record.resource,
+      ...rendered,
+      state: isUnreported ? 'unconfirmed' : rendered.state,
+    };
+  });
+  const using = new Set(files.map(({ node }) => node));
+  const renderers = view.nodes.flatMap((node) =>
+    checkRenderers(node, service, using.has(node.name), reporting.has(node.name)),
+  );
+  return [...renderers, ...files];
+}
+
+function checkRenderers(
+  { name: node, processes }: NodeStatus,
+  service: string,
+  hasFile: boolean,
+  hasReports: boolean,
+): RenderedFile[] {
+  return processes.flatMap(({ uses, state, stale }): RenderedFile | [] => {
+    if (!uses.includes(service) && !uses.includes(EVERY_SERVICE)) return [];
+    if (state !== 'alive') {
+      return {
+        node,
+        state: 'unconfirmed',
+        reason: `unreachable; if it is gone for good, run "rosterctl node forget ${node}"`,
+      };
+    }
+    if (!hasFile && hasReports && !uses.includes(service)) return [];
+    if (stale[0] !== undefined) return { node, state: 'unconfirmed', reason: `stale (${stale[0].cause})` };
+    return hasFile ? [] : { node, state: 'pending', reason: 'the reports of its files are missing' };
+  });
+}
+
+export const describeFile = ({ path = 'the renderer', node, reason = 'up to date' }: RenderedFile): string =>
+  `${path} on ${node}: ${reason}`;
+
+/** `pending` is why the services themselves are not ready yet, if they are not. */
+export function judgeFiles(
+  files: readonly RenderedFile[],
+  services: readonly string[],
+  pending?: string,
+): Verdict<readonly RenderedFile[]> {
+  const find = (wanted: RenderedFile['state']) => files.find(({ state }) => state === wanted);
+  const unconfirmed = find('unconfirmed');
+  if (unconfirmed !== undefined) return { state: 'failed', reason: describeFile(unconfirmed) };
+  if (pending !== undefined) return { state: 'pending', reason: pending };
+  if (files.length === 0) {
+    return {
+      state: 'failed',
+      reason: `no renderer reports ${listNames(services)}; start the renderers with --publish`,
+    };
+  }
+  const waiting = find('failed') ?? find('pending');
+  return waiting === undefined ? { state: 'done', result: files } : { state: 'pending', reason: describeFile(waiting) };
+}
+
+/** Such as `nginx.conf on lb-1 and lb-2`. */
+export function summarizeFiles(files: readonly RenderedFile[]): string {
+  const byName = groupBy(files, ({ path = '' }) => path.slice(path.lastIndexOf('/') + 1));
+  return [...byName]
+    .map(([name, all]) => `${name} on ${listNames([...new Set(all.map(({ node }) => node))])}`)
+    .join('; ');
+}
+
+/** One entry for each file, even if it uses several of the services. */
+export function filesJson(files: readonly RenderedFile[]): object[] {
+  return [...new Map(files.map(({ node, path }) => [`${node}\n${path}`, { node, path }])).values()];
+}
