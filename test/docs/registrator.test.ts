@@ -4,7 +4,7 @@ import { httpCommand } from '../support/docker.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { startIsolatedDocker } from './engine.ts';
-import { commandsOf, followPage, readPage, waitFor } from './pages.ts';
+import { commandsOf, followPage, readPage } from './pages.ts';
 
 const PROGRAM = "require('http').createServer((_, answer) => answer.end()).listen(process.env.PORT)";
 
@@ -22,8 +22,6 @@ it("the registrator's manual shows the actual output of its examples", async (co
       commands.includes('registrator explain'),
     )!;
     const port = await engine.hostPort('web-1', '80/tcp');
-    const agent = 'roster registrator --no-docker --files services.d --hostname host1 --ip 10.0.0.7 --layout json';
-    const catalog = 'rosterctl get --prefix /catalog/shop';
     await followPage('docs/registrator.md', {
       endpoint: store.endpoint,
       env: { DOCKER_HOST: engine.host },
@@ -47,15 +45,6 @@ it("the registrator's manual shows the actual output of its examples", async (co
           forever: { 'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7' },
           after: 'finish; rosterctl get --prefix /services/web/',
           prints: /^(?!.*10\.0\.0\.7)/s,
-        },
-        'rosterctl put /_roster/overrides': {
-          before: `${agent} & ${waitFor(`${catalog} | grep '"state":"up","weight":1,'`)}`,
-          until: {
-            'rosterctl put /_roster/overrides/shop/host1:shop:8080 \'{"state': `${catalog} | grep draining`,
-            'rosterctl put /_roster/overrides/shop/host1:shop:8080 \'{"weight': `${catalog} | grep '"up","weight":5,'`,
-            'rosterctl del': `${catalog} | grep '"up","weight":1,'`,
-          },
-          prints: 'OK\nOK\n1\n',
         },
       },
     });

@@ -19,6 +19,14 @@ it("the examples of rosterctl's page read, restore, export, import and watch key
         'rosterctl put /app/port 8080': {
           prints: /^OK\n\/app\/port\n8080\n(?:.*\n){3}(?:\| 127.*\n){3}\+.*\n8080\n.*3 members/,
         },
+        'rosterctl service list': {
+          before: `mkdir services.d
+printf '[[service]]\\nname = "web"\\nport = 8080\\n' > services.d/web.toml
+roster registrator --log-level warn --no-docker --files services.d --hostname app-2 --ip 10.0.0.2 &
+rosterctl service wait web > /dev/null`,
+          prints:
+            /^SERVICE .*\nweb +1\/1 +healthy\nDraining app-2:web:8080.\nID .*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
+        },
         'rosterctl put /app/port 9090': {
           prints:
             /^OK\nREVISION .*\n.* \(unverified\) {2}~ \/app\/port {2}"9090"\n +the proxy expects it\n(?:.*"8080"\n)+$/,
