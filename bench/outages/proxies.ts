@@ -1,4 +1,4 @@
-/** nginx and HAProxy, configured as in docs/confd.md. Only paths, logging and HAProxy's port differ. */
+/** nginx and HAProxy, with the timeouts and retries of docs/load-balancing.md. */
 import { existsSync, readFileSync } from 'node:fs';
 import { SITE_DIRECTORY } from './host.ts';
 

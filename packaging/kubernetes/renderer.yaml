@@ -1,4 +1,4 @@
-# Example: the renderer runs as an nginx sidecar and keeps the upstreams in sync with the keys under /services/web.
+# Example: the renderer runs as an nginx sidecar and keeps the upstreams in sync with the instances of the service web.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -8,16 +8,15 @@ data:
     [template]
     src = "upstreams.conf.hbs"
     dest = "/etc/nginx/conf.d/default.conf"
-    keys = ["/services/web"]
     mode = "0644"
     reload_pid_file = "/tmp/nginx.pid"
   upstreams.conf.hbs: |
     upstream web {
-    {{#gets "/services/web/*"}}
-      server {{nginxQuote value}};
+    {{#service "web"}}
+      server {{endpoint}};
     {{else}}
       server 127.0.0.1:1 down;
-    {{/gets}}
+    {{/service}}
     }
     server {
       listen 8080;

@@ -43,33 +43,11 @@ describe('the nginx examples in docs/confd.md', () => {
       log: silentLogger,
     });
 
-  it('pass the check of nginx, and an invalid value does not', async (context) => {
-    const { nginx } = requirePeers(context, 'nginx');
-    const block = (language: string) => blockAfter('## Load balancing with nginx', language);
-    const target = join(folder, 'nginx.conf');
-    const resource = block('toml')
-      .replace('/etc/nginx/nginx.conf', target)
-      .replace('"nginx -t', `"${nginx} -t`)
-      .replace('nginx -s reload', 'true');
-    await writeFile(join(folder, 'conf.d/nginx.toml'), resource);
-    await writeFile(
-      join(folder, 'templates/nginx.hbs'),
-      block('handlebars').replace('listen 80', `listen ${await freePort()}`),
-    );
-    await client.put('/services/web/a', '127.0.0.1:8080');
-    expect(await confd()).toBe(0);
-    expect(await readFile(target, 'utf8')).toContain('    server 127.0.0.1:8080;\n');
-    await client.put('/services/web/a', 'no address;}');
-    expect(await confd()).toBe(1);
-    expect(await readFile(target, 'utf8')).toContain('127.0.0.1:8080');
-  });
-
   it('write several files together, and one file for each key', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
     const port = await freePort();
     const files = join(folder, 'nginx');
     await mkdir(join(files, 'sites'), { recursive: true });
-    await rm(join(folder, 'conf.d/nginx.toml'), { force: true });
     const run = `${nginx} -p ${files} -e ${files}/error.log -c ${files}/nginx.conf`;
     const local = (text: string) =>
       text

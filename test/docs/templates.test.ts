@@ -2,6 +2,9 @@ import { expect, it } from 'vitest';
 import { textHelpers } from '../../confd/templates/text-helpers.ts';
 import { utilityHelpers } from '../../confd/templates/utility-helpers.ts';
 import { confdFunctions } from '../../lib/go-template/confd-functions.ts';
+import { consulHelpers } from '../../lib/go-template/consul-helpers.ts';
+import { consulKeyFunctions } from '../../lib/go-template/consul-key-functions.ts';
+import { serviceFunctions } from '../../lib/go-template/service-functions.ts';
 import { utilityFunctions } from '../../lib/go-template/utility-functions.ts';
 import { readPage } from './pages.ts';
 
@@ -9,9 +12,15 @@ it('docs/templates.md names every template function', () => {
   const named = new Set(
     [...readPage('docs/templates.md').matchAll(/`([^`\n]+)`/g)].flatMap(([, code]) => code!.match(/\w+/g) ?? []),
   );
-  const functions = [confdFunctions, utilityFunctions, textHelpers, utilityHelpers].flatMap((group) =>
-    Object.keys(group),
-  );
+  const functions = [
+    confdFunctions,
+    utilityFunctions,
+    serviceFunctions,
+    consulKeyFunctions,
+    consulHelpers,
+    textHelpers,
+    utilityHelpers,
+  ].flatMap((group) => Object.keys(group));
   expect(functions.length).toBeGreaterThan(100);
   expect(functions.filter((name) => !named.has(name))).toEqual([]);
 });

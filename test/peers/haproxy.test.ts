@@ -13,10 +13,10 @@ import { freePort } from '../support/ports.ts';
 const SERVERS = 40;
 const FLIPS = 60;
 
-/** The HAProxy example of docs/confd.md. */
+/** The HAProxy example of docs/load-balancing.md. */
 function example(language: string): string {
-  const page = readFileSync(new URL('../../docs/confd.md', import.meta.url), 'utf8');
-  const rest = page.slice(page.indexOf('## Load balancing with HAProxy\n'));
+  const page = readFileSync(new URL('../../docs/load-balancing.md', import.meta.url), 'utf8');
+  const rest = page.slice(page.indexOf('## HAProxy\n'));
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
 }
 
@@ -51,6 +51,7 @@ describe('HAProxy', () => {
         .replaceAll('/run/haproxy/admin.sock', socket)
         .replaceAll('/etc/haproxy/haproxy.cfg', config)
         .replace('"haproxy -c', `"${haproxy} -c`)
+        .replace('blue.web', 'web')
         .replace('bind :80', `bind 127.0.0.1:${port}`)
         .replace(
           '"systemctl reload haproxy"',
@@ -71,7 +72,7 @@ describe('HAProxy', () => {
       });
     const put = (i: number) => shop.put({ [`/services/web/s${i}`]: address(i) });
     try {
-      await shop.template('haproxy.hbs', local(example('handlebars')));
+      await shop.template('haproxy.tmpl', local(example('go')));
       await shop.resource('haproxy', local(example('toml')));
       for (let i = 0; i < SERVERS / 2; i++) await put(i);
       // HAProxy does not allow spaces in the names of servers.
@@ -106,10 +107,7 @@ describe('HAProxy', () => {
       expect(shop.lines('log')).toEqual(['r']);
 
       // Any other change of the configuration needs a reload.
-      await shop.template(
-        'haproxy.hbs',
-        local(example('handlebars')).replace('timeout client 30s', 'timeout client 31s'),
-      );
+      await shop.template('haproxy.tmpl', local(example('go')).replace('timeout client 30s', 'timeout client 31s'));
       await expect.poll(() => shop.lines('log')).toEqual(['r', 'r']);
     } finally {
       agent.destroy();

@@ -1,0 +1,107 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, get, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Workshop } from '../confd/workshop.ts';
+import { requirePeers } from '../support/peers.ts';
+import { freePort } from '../support/ports.ts';
+import { readPage } from './pages.ts';
+
+const page = readPage('docs/load-balancing.md');
+
+/** The first code block of a language after a heading. */
+function blockAfter(heading: string, language: string): string {
+  return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(page.slice(page.indexOf(`## ${heading}\n`)))![1]!;
+}
+
+const shop = new Workshop();
+const backends: Server[] = [];
+let proxy: ChildProcess | undefined;
+
+afterEach(async () => {
+  await shop.stop();
+  if (proxy?.kill()) await once(proxy, 'exit');
+  proxy = undefined;
+  for (const backend of backends.splice(0)) backend.close();
+});
+
+/** Returns a function that registers an instance, which answers with its ID. */
+async function startBackend(id: string, zone: string, tag = 'blue') {
+  const server = createServer((_request, response) => void response.end(id)).listen(0, '127.0.0.1');
+  backends.push(server);
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  return (fields: object = {}) =>
+    shop.put({
+      [`/catalog/web/${id}`]: JSON.stringify({ ip: '127.0.0.1', port, tags: [tag], attrs: { zone }, ...fields }),
+    });
+}
+
+function request(port: number): Promise<string> {
+  return new Promise((resolve) => {
+    get({ host: '127.0.0.1', port, agent: false }, (response) => {
+      response.toArray().then(
+        (chunks) => resolve(response.statusCode === 200 ? chunks.join('') : 'unavailable'),
+        () => resolve('aborted'),
+      );
+    }).on('error', () => resolve('refused'));
+  });
+}
+
+describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing guide', (heading) => {
+  it('applies tags, weights, backups, drains, an empty list and failing open', async (context) => {
+    const name = heading === 'nginx' ? 'nginx' : 'haproxy';
+    const program = requirePeers(context, name)[name];
+    const port = await freePort();
+    const config = shop.out('proxy.conf');
+    const nginx = ['-p', shop.out(''), '-e', shop.out('error.log'), '-g', 'daemon off; pid nginx.pid;'];
+    const local = (text: string) =>
+      text
+        .replace(/\/etc\/(?:nginx\/nginx.conf|haproxy\/haproxy.cfg)/, config)
+        .replace('/run/haproxy/admin.sock', shop.out('admin.sock'))
+        .replace('"nginx -t', `"${program} -p OUT -e OUT/error.log -g 'pid check.pid;' -t`)
+        .replace('"haproxy -c', `"${program} -c`)
+        .replace(/(listen |bind :)80/, (_all, word: string) => `${word.replace(':', '')}127.0.0.1:${port}`)
+        .replace('http {', 'http { access_log off;');
+    const template = local(blockAfter(heading, 'go'));
+    const define = (reload: string) =>
+      shop.resource(name, local(blockAfter(heading, 'toml')).replace(/^(reload_cmd = ).*/m, `$1"${reload}"`));
+    const [a, b, remote, green] = await Promise.all([
+      startBackend('a', 'a'),
+      startBackend('b', 'a'),
+      startBackend('remote', 'b'),
+      startBackend('green', 'a', 'green'),
+    ]);
+    await Promise.all([a({ weight: 3 }), b(), remote(), green()]);
+    await shop.template(`${name}.tmpl`, template);
+    await define('true');
+    expect(await shop.renderer().once(new AbortController().signal)).toBe(0);
+    proxy = spawn(program, name === 'nginx' ? [...nginx, '-c', config] : ['-W', '-db', '-f', config], {
+      stdio: 'ignore',
+    });
+    await define(`kill -${name === 'nginx' ? 'HUP' : 'USR2'} ${proxy.pid}`);
+    const shares = async () => {
+      const counts: Record<string, number> = {};
+      for (let i = 0; i < 8; i++) {
+        const answer = await request(port);
+        counts[answer] = (counts[answer] ?? 0) + 1;
+      }
+      return counts;
+    };
+    const serves = (expected: object) => expect.poll(shares, { timeout: 20_000 }).toEqual(expected);
+    await serves({ a: 6, b: 2 });
+    shop.start();
+    await a({ weight: 0 });
+    await serves({ b: 8 });
+    await Promise.all([a({ state: 'draining' }), b({ state: 'maintenance' })]);
+    await serves({ remote: 8 });
+    await remote({ state: 'failing', weight: 0 });
+    await serves({ unavailable: 8 });
+    await shop.template(`${name}.tmpl`, template.replace(/^\{\{- range.*\n/m, blockAfter('Fail open', 'go')));
+    await serves({ remote: 8 });
+    await b({ weight: 1_000 });
+    await serves({ b: 8 });
+    expect(shop.failures).toEqual([]);
+  });
+});
