@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { Workshop } from '../confd/workshop.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { readPage } from './pages.ts';
+import { followPage, readPage, waitFor } from './pages.ts';
 
 const page = readPage('docs/load-balancing.md');
 
@@ -103,5 +103,27 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing 
     await b({ weight: 1_000 });
     await serves({ b: 8 });
     expect(shop.failures).toEqual([]);
+  });
+});
+
+it('the deploy script restarts each node only while it is out of the rendered file', async () => {
+  await shop.template('web', '{{range service "web"}}{{.Node}} {{end}}');
+  await shop.resource('web', '[template]\nsrc = "web"\ndest = "OUT/web"');
+  const store = `--log-level warn --endpoints ${shop.endpoint}`;
+  await followPage('docs/load-balancing.md', {
+    endpoint: shop.endpoint,
+    steps: {
+      'set -e': {
+        before: `for n in 1 2 3; do
+  mkdir $n
+  printf '[[service]]\\nname = "web"\\nip = "127.0.0.1"\\nport = %s\\n' 800$n > $n/web.toml
+  roster registrator ${store} --no-docker --hostname app-$n --files $n &
+done
+roster confd --watch --publish state --log-level warn --confdir ${shop.folder} &
+${waitFor('rosterctl service wait web --healthy 3 --rendered')}
+ssh() { echo "restarting $1 beside $(cat ${shop.out('web')})"; }`,
+        prints: /app-1 beside app-2 app-3 $.*app-2 beside app-1 app-3 $.*app-3 beside app-1 app-2 $/ms,
+      },
+    },
   });
 });

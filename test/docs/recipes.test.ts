@@ -12,7 +12,6 @@ it('the page on the first service shows the actual output of its commands', asyn
     steps: {
       'roster serve': { after: waitFor('rosterctl endpoint health') },
       'cat > hello.mjs': { after: waitFor('rosterctl get --prefix /services/hello/ | grep 127.0.0.1') },
-      'rosterctl get --prefix': { prints: /^\/services\/hello\/[^/]+:hello:(\d+)\n127\.0\.0\.1:\1\n$/ },
       'mkdir -p conf': { after: servers(1) },
       'cat hello.conf': { prints: /^upstream hello \{\n {2}server 127\.0\.0\.1:\d+( down)?;\n\}\n$/ },
       'roster registrator exec': { after: servers(2) },

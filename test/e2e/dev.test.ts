@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -59,7 +59,7 @@ it('roster dev suggests commands that work in the order given, and cleans up at 
       expect(result.status, `${command}: ${result.stderr}`).toBe(0);
       return result.stdout;
     };
-    expect(runNext()).toMatch(/web-1\n127\.0\.0\.1:\d+\n.*web-2\n/);
+    expect(runNext()).toMatch(/web-1 .* 127\.0\.0\.1:\d+ .* healthy.*\nweb-2 /);
     // The canary.
     expect(runNext()).toMatch(/1 of 2 \w+ \(web-1\)/);
     await says(/config applied +web-1: greeting="ahoy"/);
@@ -69,6 +69,11 @@ it('roster dev suggests commands that work in the order given, and cleans up at 
     runNext();
     await says(/config applied +web-2: greeting="ahoy"/);
     expect(runNext()).toMatch(/^ahoy from web-1 .*\nahoy from web-2 /);
+    // The drain.
+    expect(runNext()).toContain('upstreams.conf');
+    expect(readFileSync(file!, 'utf8')).not.toContain('web-2');
+    runNext();
+    await expect.poll(() => readFileSync(file!, 'utf8')).toContain('web-2');
     // Stopping web-1.
     runNext();
     await says(

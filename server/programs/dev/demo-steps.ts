@@ -28,7 +28,7 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     [
       'Point rosterctl at the demo, and list the web instances.',
       `alias rosterctl=${quote(rosterctl)}`,
-      'rosterctl get --prefix /services/web/',
+      'rosterctl service get web',
     ],
     [
       `Release a new greeting as a canary. Only ${first.name} receives it.`,
@@ -36,6 +36,11 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
       callBoth,
     ],
     ['Promote the canary to all instances.', `rosterctl config publish ${CONFIGURATION}@2`, callBoth],
+    [
+      `Drain ${second.name}, wait until it has left the nginx upstream, and resume it.`,
+      `rosterctl service drain web ${second.name} --wait`,
+      `rosterctl service resume web ${second.name}`,
+    ],
     [
       `Stop ${first.name}. Roster detects the failure and updates the nginx upstream.`,
       `kill ${first.pid}`,
