@@ -81,9 +81,7 @@ function byMeta([names, list]: readonly GoValue[], context: RenderContext): GoMa
   const partOf = (meta: GoMap, name: ByteString): ByteString => {
     const value = meta.entries.get(name.replace(/\|int$/, ''));
     if (!name.endsWith('|int')) return (value as ByteString | undefined) || `_no_${name}_`;
-    return call('atoi', [value || '0'], context)!
-      .toString()
-      .padStart(5, '0');
+    return String(call('atoi', [value || '0'], context) as bigint).padStart(5, '0');
   };
   const nameOf = (meta: GoValue): ByteString[] => {
     const parts = (names as ByteString).split(',').map((name) => partOf(meta as GoMap, name));
