@@ -75,7 +75,7 @@ function fileOf(template: Template): RenderedFile {
 export function listKeys(report: PublishedTemplate, keys = report.prefixes): string[] {
   const { services = {}, otherServices, servicesTruncated } = report;
   const names = otherServices || servicesTruncated ? [''] : Object.keys(services).map((name) => `${name}/`);
-  return [...keys, ...DEFAULT_ROOTS.flatMap((root) => names.map((name) => root + name))];
+  return [...new Set([...keys, ...DEFAULT_ROOTS.flatMap((root) => names.map((name) => root + name))])];
 }
 
 /** Whether the file reads `prefix` or any key below it. */
