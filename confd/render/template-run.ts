@@ -106,6 +106,11 @@ export class TemplateRun {
     return this.#last?.services.used ?? new Set();
   }
 
+  /** Services have watches of their own, so they can be ahead of the keys. */
+  get servicesRevision(): number {
+    return this.#settings.catalog?.revisionOf(this.usedServices) ?? 0;
+  }
+
   /** The present instances of the services that the last render has read, if they are published. */
   captureServices(): ServiceLists | undefined {
     if (this.#last === undefined) return undefined;

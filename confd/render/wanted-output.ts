@@ -112,10 +112,11 @@ export class WantedOutput {
     this.#output = undefined;
   }
 
-  #want(rendered: Rendered | undefined, revision: number, accepted?: Rendered): void {
+  #want(rendered: Rendered | undefined, keysRevision: number, accepted?: Rendered): void {
     // This output replaces one that was never in use, and takes over its changed keys.
     if (this.#output !== undefined) this.#changedKeys.add(this.#output);
     const version = versionOf(rendered?.content);
+    const revision = Math.max(keysRevision, this.run.servicesRevision);
     this.#output = { ...rendered, ...this.#changedKeys.take(), version, accepted, revision };
     this.isStale = false;
     this.#onVersion(version);

@@ -138,6 +138,11 @@ export class ServiceCatalog {
     return feed !== undefined && this.#ready.has(feed);
   }
 
+  /** The latest revision of the store that the lists of these services include; 0 without any. */
+  revisionOf(names: Iterable<string>): number {
+    return Math.max(0, ...[...names].map((name) => this.#feedOf(name)?.revision ?? 0));
+  }
+
   /** Whether the service has a change that templates have not been told about. */
   isPending(name: string): boolean {
     return this.#pacer.isPending(name);

@@ -49,6 +49,8 @@ export class ServiceFeed {
   /** Such records, while the store is asked whether they still exist. */
   readonly #doubted = new Map<string, object>();
   #addressRevision = 0;
+  /** By layout: the revision of the latest list or change. */
+  readonly #revisions = { address: 0, json: 0 };
 
   constructor(name: string, parts: FeedParts) {
     this.name = name;
@@ -58,6 +60,10 @@ export class ServiceFeed {
 
   get isAnswered(): boolean {
     return this.access.address !== undefined && this.access.json !== undefined;
+  }
+
+  get revision(): number {
+    return Math.max(this.#revisions.address, this.#revisions.json);
   }
 
   async close(): Promise<void> {
@@ -94,7 +100,9 @@ export class ServiceFeed {
         for (const { type, kv } of update.events) this.#apply(layout, kv, type === EventType.values.DELETE);
       }
       if (layout === 'address') this.#advanceAddress(update.revision);
-      if (update.kind !== 'progress') this.#noteAccess(layout, 'listed');
+      if (update.kind === 'progress') continue;
+      this.#revisions[layout] = update.revision;
+      this.#noteAccess(layout, 'listed');
     }
     tracker.forget(source);
   }
