@@ -11,12 +11,13 @@ import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../mo
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { setting } from '../parts/settings.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Change } from '../store/live.ts';
 import { Mirror } from '../store/mirror.ts';
-import { followOverrides, mirror as overrides } from '../store/overrides.ts';
+import { followOverrides, mirror as overrides, readEffectiveOverride } from '../store/overrides.ts';
 import { shared } from '../store/shared.ts';
 import { templates } from '../store/templates.ts';
 import { failures, followRecords, markers, nodeRecords, PAGE } from './records.ts';
@@ -85,11 +86,18 @@ function notice(changes: readonly Change[]): void {
     const record = read(pair);
     if (record?.kind !== 'instance') continue;
     const isTurn = (type === 'put' && isUp(pair)) !== isUp(previous);
-    if (isTurn) nextTurns.set(record.key, [...(nextTurns.get(record.key) ?? []), now]);
+    // A drain is deliberate, and so is a restart during it.
+    if (isWithdrawn(record)) nextTurns.delete(record.key);
+    else if (isTurn) nextTurns.set(record.key, [...(nextTurns.get(record.key) ?? []), now]);
     if (type === 'delete') nextGone.set(record.name, now);
   }
   turns.value = nextTurns;
   gone.value = nextGone;
+}
+
+function isWithdrawn({ name, id }: InstancePart): boolean {
+  const pair = overrides.pairs.peek().get(fromText(`${OVERRIDES_PREFIX}${name}/${id}`));
+  return pair !== undefined && readEffectiveOverride(pair.value).state !== undefined;
 }
 
 function isUp(pair: Pair | undefined): boolean {

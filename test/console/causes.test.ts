@@ -15,6 +15,7 @@ import { openTab, startChromium } from './chromium.ts';
 
 const path = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
+const GEO_OVERRIDE = '/_roster/overrides/geo/geo-1';
 
 describe.skipIf(path === undefined)('causes in the console', () => {
   let member: TestMember;
@@ -145,5 +146,37 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\n`,
     expect(await page.getByText('recovered').count()).toBe(0);
     await writeFile(join(folder, 'ready'), '');
     await page.getByText('1 instance recovered').waitFor();
+  });
+
+  it('blames the drain that broke a file whose template calls service', async () => {
+    await writeFile(join(folder, 'templates/geo.tmpl'), '{{range service "geo"}}server {{.Endpoint}}{{end}}');
+    await writeFile(
+      join(folder, 'conf.d/geo.toml'),
+      `[template]\nsrc = "geo.tmpl"\ndest = "${folder}/geo.conf"\ncheck_cmd = "grep -q server {{src}}"\n`,
+    );
+    await expect.poll(async () => readPublished(await read(publishedKey('lb-1', 'geo.toml')))?.state).toBe('ok');
+    await open('overview');
+    await client.put(GEO_OVERRIDE, '{"state":"draining"}');
+    await activity('geo geo-1').getByText('Failed to update geo.conf on lb-1').waitFor();
+    await client.delete(GEO_OVERRIDE);
+    await activity('geo geo-1').getByText('Updated geo.conf on lb-1').waitFor();
+  });
+
+  it('reports flapping for repeated check failures, but not for repeated drains', async () => {
+    await open('services/geo');
+    const shows = (state: string) =>
+      page.getByRole('row', { name: 'geo-1' }).getByText(state, { exact: true }).waitFor();
+    for (let i = 0; i < 2; i++) {
+      await client.put(GEO_OVERRIDE, '{"state":"draining"}');
+      await shows('Drained');
+      await client.delete(GEO_OVERRIDE);
+      await shows('Healthy');
+    }
+    for (const state of ['Healthy', 'Flapping']) {
+      await rm(join(folder, 'ready'));
+      await shows('Unhealthy');
+      await writeFile(join(folder, 'ready'), '');
+      await shows(state);
+    }
   });
 });
