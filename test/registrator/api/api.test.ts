@@ -58,6 +58,7 @@ describe('the API for programs that register themselves', () => {
       protocol: 'tcp',
       state: 'up',
       origin: 'api',
+      node: 'h1',
       id: 'h1:shop:8080',
       tags: ['blue'],
       attrs: { zone: 'a' },
