@@ -116,11 +116,14 @@ const OVERRIDES: readonly OverrideCase[] = [
 
 /** Browser modules, whose types the tests do not have. */
 const load = (directory: string, name: string) => import(`../../console/${directory}/${name}.ts`);
-const [fleet, overrides, steps] = await Promise.all([
+const [fleet, records, overrides, steps] = await Promise.all([
   load('fleet', 'services'),
+  load('fleet', 'records'),
   load('store', 'overrides'),
   load('store', 'override-steps'),
 ]);
+/** The console shows no services until all of these are ready. */
+const mirrors = [fleet.mirror, overrides.mirror, records.failures, records.markers, records.nodeRecords];
 
 interface Agent {
   readonly process: Actor;
@@ -204,6 +207,7 @@ async function readConsole(fullName: string) {
   };
   fleet.mirror.pairs.value = await read('/services/', '/catalog/');
   overrides.mirror.pairs.value = await read(OVERRIDES_PREFIX);
+  for (const { state } of mirrors) state.value = 'ready';
   type Service = { name: string; instances: { id: string }[] };
   return fleet.services.value.flatMap(({ name, instances }: Service) =>
     instances.filter(({ id }) => `${name}/${id}` === fullName),
@@ -232,8 +236,10 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   vi.restoreAllMocks();
-  fleet.mirror.pairs.value = new Map();
-  overrides.mirror.pairs.value = new Map();
+  for (const { pairs, state } of mirrors) {
+    pairs.value = new Map();
+    state.value = 'reading';
+  }
   await Promise.all(Object.values(agents ?? {}).map((agent) => agent.process.end('SIGKILL')));
   client?.close();
   await store?.stop();
