@@ -91,6 +91,8 @@ export interface WatchHistory {
   record(revision: number, events: readonly WatchEvent[], header?: ResponseHeader): void;
   /** Resolves with the store's current revision if it no longer has the recorded history, otherwise with undefined. */
   findReset(signal: AbortSignal): Promise<number | undefined>;
+  /** After `findReset`, the store's revision if compaction prevented the comparison and the reader must list again. */
+  readonly unverifiedAt?: number | undefined;
 }
 
 export interface KeepLeaseOptions extends CallOptions {

@@ -100,6 +100,9 @@ export class NamespacedClient extends KeyCalls {
         history.record(revision, copies, header);
       },
       findReset: (signal) => history.findReset(signal),
+      get unverifiedAt() {
+        return history.unverifiedAt;
+      },
     };
   }
 

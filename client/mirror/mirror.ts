@@ -106,6 +106,8 @@ export async function* tail(
     try {
       const current = mustVerify ? await checkpoint.findReset(signal) : undefined;
       if (current !== undefined) return yield { kind: 'compacted', compactRevision: current, reset: true };
+      const { unverifiedAt } = checkpoint;
+      if (unverifiedAt !== undefined) return yield { kind: 'compacted', compactRevision: unverifiedAt };
       return yield* client.watch(fromByteString(checkpoint.range.key), {
         rangeEnd: fromByteString(checkpoint.range.range_end),
         start_revision: checkpoint.revision + 1,

@@ -44,6 +44,7 @@ export interface CheckpointStart {
 export class Checkpoint implements WatchHistory {
   readonly range: KeyRange;
   readonly createdMs = performance.now();
+  unverifiedAt: number | undefined;
   readonly #client: Pick<EtcdClient, 'range'>;
   readonly #isFiltered: boolean;
   #revision: number;
@@ -105,13 +106,15 @@ export class Checkpoint implements WatchHistory {
       return response;
     };
     let isIntact = true;
+    this.unverifiedAt = undefined;
     try {
       isIntact = await this.#compare(read);
     } catch (error) {
       if (!(error instanceof RosterError) || !(error.code === 'FutureRev' || error.code === 'Compacted')) throw error;
-      // Compacted history cannot be compared. The server then cancels the watch unless it can resume without a gap.
       const current = (await read({ key: this.range.key, count_only: true })).header?.revision ?? 0;
       isIntact = error.code === 'Compacted' && current - this.#revision < BUMPED_REVISIONS_MIN;
+      // A watch can start at the compacted revision, and would then continue a list that may be of another history.
+      if (this.#count !== undefined) this.unverifiedAt = current;
     }
     const isSameCluster = this.#clusterId === 0n || this.#clusterId === header?.cluster_id;
     return isIntact && isSameCluster ? undefined : (header?.revision ?? 1);

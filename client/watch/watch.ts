@@ -157,8 +157,9 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     });
     if (signal.aborted || this.#over) return;
     this.#mustVerify = false;
-    if (current === undefined) return;
-    this.#push({ kind: 'compacted', compactRevision: current, reset: true }, 0);
+    const compactRevision = current ?? this.#hooks.history?.unverifiedAt;
+    if (compactRevision === undefined) return;
+    this.#push({ kind: 'compacted', compactRevision, ...(current !== undefined && { reset: true }) }, 0);
     this.end();
   }
 

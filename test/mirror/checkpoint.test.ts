@@ -168,6 +168,16 @@ it('notices another cluster ID, also if the history is compacted', async () => {
   expect(await read(new History(0, []), 0, false, store).findReset(signal)).toBe(3);
 });
 
+it('asks for a new list if a compaction prevents the comparison', async () => {
+  const verify = async (compacted: number) => {
+    const store = Object.assign(new History(0, [['/other', '1']]), { compacted });
+    const checkpoint = read(new History(0, []), 0, false, store);
+    return [await checkpoint.findReset(signal), checkpoint.unverifiedAt];
+  };
+  expect(await verify(2)).toEqual([undefined, undefined]);
+  expect(await verify(3)).toEqual([undefined, 3]);
+});
+
 it('tells a bumped revision from a compaction', async () => {
   const findReset = (revision: number) => {
     const store = new History(0, []);
