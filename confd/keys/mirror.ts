@@ -155,9 +155,8 @@ export class Mirror implements KeySource {
     for (const scope of gone.flatMap((range) => range.scopes)) {
       for (const key of this.#stored.under(scope)) {
         if (this.#rangeOf(key) !== undefined) continue;
-        this.#retained.forget(key);
         this.#held.forget(key);
-        const change = this.#stored.delete(key);
+        const change = this.#delete(key);
         if (change !== undefined) dropped.push(change);
       }
     }
@@ -308,15 +307,24 @@ export class Mirror implements KeySource {
       else if (kv.create_revision === kv.mod_revision) range.count++;
       const key = this.#keyIn(range, kv.key);
       if (key === undefined) continue;
-      this.#retained.forget(key);
       if (deleted) this.#held.delete(key);
       else this.#held.put(key, kv);
-      const change = deleted ? this.#stored.delete(key) : this.#stored.set(key, valueText(kv.value));
+      const change = deleted ? this.#delete(key) : this.#set(key, kv);
       if (change !== undefined) changes.push(change);
     }
     range.lastWrite = revision;
     this.#advance(range, revision);
     this.#publish([...changes, ...this.#held.settle()], revision);
+  }
+
+  #set(key: string, { value, lease }: KeyValue): Change | undefined {
+    this.#retained.confirm(key, lease !== 0n);
+    return this.#stored.set(key, valueText(value));
+  }
+
+  #delete(key: string): Change | undefined {
+    this.#retained.forget(key);
+    return this.#stored.delete(key);
   }
 
   #advance(range: MirrorRange, revision: number): void {
@@ -383,8 +391,7 @@ export class Mirror implements KeySource {
       const key = this.#keyIn(range, kv.key);
       if (key === undefined) continue;
       seen.set(key, kv);
-      this.#retained.forget(key);
-      const change = this.#stored.set(key, valueText(kv.value));
+      const change = this.#set(key, kv);
       if (change === undefined) continue;
       changes.push(change);
       // An old write that the tree does not have belongs to another history, also if the revision was bumped.
@@ -399,7 +406,7 @@ export class Mirror implements KeySource {
     for (const [key, kv] of seen) this.#held.put(key, kv, isNewHistory);
     for (const key of missing) {
       this.#held.delete(key);
-      const change = this.#retained.has(key) ? undefined : this.#stored.delete(key);
+      const change = this.#retained.has(key) ? undefined : this.#delete(key);
       if (change !== undefined) changes.push(change);
     }
     if (seen.size > this.#manyKeys && !range.toldMany) {

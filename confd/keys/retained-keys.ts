@@ -17,8 +17,8 @@ export interface RetainingKeys {
 }
 
 interface Retention {
-  /** After a compaction, the key may simply have been deleted, so it is released even if its scope stays empty. */
-  readonly isReset: boolean;
+  /** Whether it stays while its scope has no other key. Not if it may simply have been deleted, or have expired by now. */
+  readonly isLasting: boolean;
   isDue: boolean;
 }
 
@@ -26,6 +26,7 @@ export class RetainedKeys {
   readonly #source: RetainingKeys;
   readonly #checkMs: number;
   readonly #keys = new Map<string, Retention>();
+  readonly #leased = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(source: RetainingKeys, checkMs = RETAIN_CHECK_MS) {
@@ -43,24 +44,31 @@ export class RetainedKeys {
 
   /** Retains all keys that a reset has removed. */
   retainAfterReset(missing: readonly string[]): void {
-    for (const key of missing) this.#keys.set(key, { isReset: true, isDue: false });
+    for (const key of missing) this.#keys.set(key, { isLasting: !this.#leased.has(key), isDue: false });
     this.#schedule();
   }
 
-  /** A compaction can hide a restore. Retains only the keys of scopes that would be empty. */
+  /** A compaction can hide a restore. Retains only the keys of scopes that would be empty, and no lock or leader key. */
   retainAfterGap(missing: readonly string[]): void {
     const gone = new Set(missing);
     const empty = gone.size === 0 ? [] : this.#findEmptyScopes((key) => gone.has(key) || this.has(key));
     for (const key of missing) {
-      if (this.has(key) || !empty.some((scope) => inScope(scope, key))) continue;
-      this.#keys.set(key, { isReset: false, isDue: false });
+      if (this.has(key) || this.#leased.has(key) || !empty.some((scope) => inScope(scope, key))) continue;
+      this.#keys.set(key, { isLasting: false, isDue: false });
     }
     this.#schedule();
   }
 
-  /** The store has written or deleted the key, or no resource requests it any more. */
+  /** The store has the key. */
+  confirm(key: string, isLeased: boolean): void {
+    this.forget(key);
+    if (isLeased) this.#leased.add(key);
+  }
+
+  /** The store has deleted the key, or no resource requests it any more. */
   forget(key: string): void {
     this.#keys.delete(key);
+    this.#leased.delete(key);
   }
 
   close(): void {
@@ -76,7 +84,7 @@ export class RetainedKeys {
     const empty = this.#findEmptyScopes((key) => this.has(key));
     const released: string[] = [];
     for (const [key, retention] of this.#keys) {
-      const mayGo = !retention.isReset || !empty.some((scope) => inScope(scope, key));
+      const mayGo = !retention.isLasting || !empty.some((scope) => inScope(scope, key));
       if (mayGo && retention.isDue) released.push(key);
       retention.isDue = mayGo;
     }

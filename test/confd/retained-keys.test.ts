@@ -44,3 +44,12 @@ it('after a compaction, keeps only a prefix that would be empty, and only briefl
   expect(after(1)).toContain('/web/gone');
   expect(after(1)).not.toContain('/web/gone');
 });
+
+it('keeps a leased key only briefly after a reset, and not at all after a compaction', () => {
+  const { retained, after } = setUp(['/lock', '/leader'], '/lock/a', '/leader/a');
+  for (const key of ['/lock/a', '/leader/a']) retained.confirm(key, true);
+  retained.retainAfterGap(['/lock/a']);
+  retained.retainAfterReset(['/leader/a']);
+  expect([retained.has('/lock/a'), retained.has('/leader/a')]).toEqual([false, true]);
+  expect(after(2)).not.toContain('/leader/a');
+});
