@@ -57,7 +57,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Instances on {{ $labels.instance }} are failing their health checks (count: {{ $value }})"
-          description: Unhealthy instances are not registered. Run `rosterctl failing` to see the output of their checks.
+          description: Unhealthy instances receive no traffic. Run `rosterctl failing` to see the output of their checks.
       - alert: RosterServicesHeld
         expr: roster_registrator_services_held > 0
         for: 5m
