@@ -3,6 +3,7 @@
  * flags, processes and signals.
  */
 
+import type { CallOptions } from '../client/api.ts';
 import type { MarkerClient } from '../client/holds/marker-writer.ts';
 import type { NodeReporter } from '../client/presence/node-reporter.ts';
 import { engineAddress } from '../lib/host/docker/engine.ts';
@@ -143,6 +144,8 @@ export interface RunningAgent {
   maintain(service: string, on: boolean, reason?: string): boolean;
   /** Applies the decisions of operators, by `<name>/<id>`. They replace the earlier ones. */
   override(overrides: ReadonlyMap<string, Override>): void;
+  /** After an outage, the agent calls `refresh` to get the current overrides before it registers anything. */
+  refreshOverridesWith(refresh: (options: CallOptions) => Promise<void>): void;
   /** Resolves with true when the store holds the current services, or with false after `timeoutMs`. */
   flush(timeoutMs: number): Promise<boolean>;
   /**
@@ -175,6 +178,7 @@ export async function startAgent(
   const withRecords = 'registry' in parts ? parts.records : true;
   const markerClient = 'registry' in parts ? parts.markers : parts.client;
   let known = false;
+  let refreshOverrides: ((options: CallOptions) => Promise<void>) | undefined;
   let onChange = (): void => {};
   const registry = 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client);
   const gathered = gatherServices(options, log, () => onChange(), createUsableFinder(registry, layouts));
@@ -193,6 +197,7 @@ export async function startAgent(
       registry,
       log,
       desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
+      catchUp: (call) => refreshOverrides?.(call),
       complete: () => known && state.complete,
       onChange: options.onChange,
       records: withRecords ? new Reports(options.hostname, () => state.services().values(), log) : undefined,
@@ -230,6 +235,9 @@ export async function startAgent(
     override(overrides) {
       state.override(overrides);
       onOverridden();
+    },
+    refreshOverridesWith(refresh) {
+      refreshOverrides = refresh;
     },
     flush: (timeoutMs) => reconciler.flush(timeoutMs),
     async close(policy = { kind: 'release' }, hurry) {

@@ -24,8 +24,8 @@ export class OwnMarker {
     return this.#tolerate(async () => {
       await this.#writer.verify(options);
       if (instance === undefined) await this.#writer.retract(new Set(), options);
-      await this.#writer.publish(new Map(instance && [[this.#fullName, instance]]), options);
-      await this.#writer.sweep(options);
+      const instances = new Map(instance && [[this.#fullName, instance]]);
+      if (!(await this.#writer.publish(instances, true, options))) await this.#writer.publish(instances, true, options);
     });
   }
 

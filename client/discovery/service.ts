@@ -69,7 +69,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   readonly #revisions = new Map<string, number>();
   #loading: Promise<void> | undefined;
   #isLive = false;
-  /** Whether all instances of the last non-empty list had markers, so that an empty list is no accident. */
+  /** Whether the service's instances have markers, so that an empty list is no accident. */
   #wasMarked = false;
   /** Decided when a list is made, because the catalog can change again before it is saved. */
   readonly #worthSaving = new WeakSet<readonly ServiceInstance[]>();
@@ -199,10 +199,10 @@ export class Service extends Live<readonly ServiceInstance[]> {
     // Callers connect to the port.
     const instances = list?.guarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
     const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.mark !== undefined;
-    if (instances.length > 0) this.#wasMarked = instances.every(isMarked);
-    // The guard for unmarked instances is not saved, so the file keeps the list from before it.
+    this.#wasMarked ||= instances.some(isMarked);
+    // The guard is not saved, so the file of a service without markers keeps the list from before it.
     const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));
-    if (instances.length === 0 ? this.#wasMarked : !isGuarded) this.#worthSaving.add(instances);
+    if (this.#wasMarked || (instances.length > 0 && !isGuarded)) this.#worthSaving.add(instances);
     return instances;
   }
 

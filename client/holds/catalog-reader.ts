@@ -122,6 +122,7 @@ export class CatalogReader {
     this.#saved = { revision, confirmedMs };
     this.#revision = revision;
     this.#parts.tracker.resumeFrom(confirmedMs);
+    this.#mirrors.resumeFrom(confirmedMs);
     restoreCatalog(this.state, saved, isRead, this.#nowMs());
   }
 

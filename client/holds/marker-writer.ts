@@ -1,18 +1,24 @@
 /** Keeps the hold markers of one agent or program in the store. See model/services/hold-marker.ts. */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { isStringList, objectOf } from '../../model/json.ts';
 import {
   ADDRESSES_PREFIX,
+  formatAddressKey,
+  formatWriterPrefix,
   MARKER_TTL_SECONDS,
   MARKERS_PREFIX,
+  type MarkerContent,
+  readAddressRecord,
   readHoldAttribute,
   readMarker,
-  WRITERS_PREFIX,
+  readWriterRecord,
+  writeAddressRecord,
   writeMarker,
+  writeWriterRecord,
 } from '../../model/services/hold-marker.ts';
-import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { valueBytes } from '../key.ts';
 import { hasCode } from '../presence/lease-writer.ts';
@@ -21,9 +27,6 @@ import { del, get, hasLease, pairAt, put } from '../txn.ts';
 
 /** etcd allows 128 operations in a transaction, and nested ones only what their parent leaves. */
 const BATCH_OPS_MAX = 100;
-/** How many removed instances are remembered for a restore or rebuild. */
-export const REMOVALS_MAX = 1_000;
-const TOMBSTONE = writeMarker({ leases: {} });
 
 export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
   leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
@@ -37,21 +40,28 @@ export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol
 /** By `<name>/<id>`. */
 export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
 
+/** A marker without its origin, or the value of an address record. */
+type Content = MarkerContent | string;
+
+interface Written {
+  readonly content: Content;
+  readonly text: string;
+}
+
 /** Calls must not overlap. All of them reject with a RosterError, and can be repeated. */
 export class MarkerWriter {
   readonly #client: MarkerClient;
-  readonly #writerPrefix: string;
+  readonly #writer: string;
   readonly #onReset: () => void;
-  /** The values written, by key; undefined if the key must be written again. */
-  readonly #stored = new Map<string, string | undefined>();
-  /** Marker keys, oldest first. */
-  readonly #removed = new Set<string>();
+  /** By key; undefined if the key must be written again. */
+  readonly #stored = new Map<string, Written | undefined>();
   #lease: KeptLease | undefined;
   /** The writer record is rewritten after every change, so its revision shows whether the store still has them all. */
   #recordRevision = 0;
   #isRecordDue = false;
-  #owesTombstones = false;
-  #isSwept = false;
+  #isSweepDue = true;
+  #sinceMs = Date.now();
+  #writtenMs = 0;
 
   /**
    * `writer` stays the same across restarts, and is unique among the running writers. `onReset` is called when the store
@@ -59,68 +69,66 @@ export class MarkerWriter {
    */
   constructor(client: MarkerClient, writer: string, onReset: () => void = () => {}) {
     this.#client = client;
+    this.#writer = writer;
     this.#onReset = onReset;
-    this.#writerPrefix = `${WRITERS_PREFIX}${encodeURIComponent(writer)}/`;
+  }
+
+  /** The key of the writer record, once it has been written. Its deletion calls for {@link verify}. */
+  get recordKey(): string | undefined {
+    return this.#lease && this.#recordRevision > 0 ? this.#recordKey(this.#lease) : undefined;
   }
 
   /** Must succeed before an instance is removed. Only deletes, which a full store still allows. */
   async retract(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
     const keys = this.#markerKeys().filter((key) => !usable.has(key.slice(MARKERS_PREFIX.length)));
     if (keys.length === 0) return;
+    for (const key of keys) this.#stored.set(key, undefined);
     await this.#commit(
       keys.map((key) => this.#ifOwn(key, del(key))),
       options,
     );
     this.#isRecordDue = true;
-    for (const key of keys) {
-      this.#stored.delete(key);
-      this.#removed.add(key);
-    }
-    for (const key of this.#removed) if (this.#removed.size > REMOVALS_MAX) this.#removed.delete(key);
+    for (const key of keys) this.#stored.delete(key);
   }
 
   /** Finds markers that others have deleted or changed, for {@link publish} to restore. */
   async verify(options: CallOptions): Promise<void> {
-    if (this.#lease === undefined) return;
+    const lease = this.#lease;
+    if (lease === undefined) return;
     const keys = this.#markerKeys();
-    const [record, ...markers] = await this.#read([this.#recordKey(this.#lease), ...keys], options);
-    if (this.#detectReset(record)) return;
+    const [record, ...markers] = await this.#read([this.#recordKey(lease), ...keys], options);
+    if (this.#isOutdated(record)) return this.#startOver(options);
     for (const [index, key] of keys.entries()) {
-      if (!isSettled(markers[index], this.#stored.get(key), this.#lease.id)) this.#stored.set(key, undefined);
+      if (!isSettled(markers[index], this.#stored.get(key)?.text, lease.id)) this.#stored.set(key, undefined);
     }
   }
 
-  /** Call it after the instances have been written. Writes only what differs. */
-  async publish(instances: MarkedInstances, options: CallOptions): Promise<void> {
-    if (this.#lease?.lost.aborted) this.#dropLease();
-    if (instances.size === 0 && this.#lease === undefined && !this.#owesTombstones) return;
-    try {
-      await this.#write(toPairs(instances), options);
-    } catch (error) {
-      if (!hasCode(error, 'LeaseNotFound')) throw error;
-      this.#dropLease();
-      await this.#write(toPairs(instances), options);
+  /**
+   * Call it after the instances have been written. Writes only what differs. With `isComplete`, also deletes the markers
+   * of previous runs. Resolves with false, and must be called again, if the store has lost earlier writes.
+   */
+  async publish(instances: MarkedInstances, isComplete: boolean, options: CallOptions): Promise<boolean> {
+    if (isComplete && this.#sinceMs !== 0) {
+      this.#sinceMs = 0;
+      this.#isRecordDue = true;
     }
+    if (!(await this.#write(toContents(instances), options))) {
+      await this.#startOver(options);
+      return false;
+    }
+    if (this.#sinceMs === 0 && this.#isSweepDue) await this.#sweep(options);
+    return true;
   }
 
-  /** Deletes the markers of previous runs that {@link publish} has not taken over. Has an effect only once. */
-  async sweep(options: CallOptions): Promise<void> {
-    if (this.#isSwept) return;
-    const { kvs } = await this.#client.getPrefix(this.#writerPrefix, options);
-    for (const { lease } of kvs) {
-      if (lease === 0n || lease === this.#lease?.id) continue;
-      await this.#client.leaseRevoke(lease, options).catch((error: unknown) => {
-        if (!hasCode(error, 'LeaseNotFound')) throw error;
-      });
-    }
-    this.#isSwept = true;
-  }
-
-  /** Deletes all markers, so that no instance is held when its lease ends. */
+  /** Deletes all markers, so that no instance is held when its lease ends. The writer record stays, as proof. */
   async release(options: CallOptions): Promise<void> {
-    if (this.#lease === undefined) return;
-    await this.#lease.revoke(options);
-    await this.sweep(options);
+    if (this.#writtenMs === 0) return;
+    try {
+      await this.retract(new Set(), options);
+      if (!(await this.publish(new Map(), true, options))) await this.publish(new Map(), true, options);
+    } finally {
+      this.close();
+    }
   }
 
   /** Leaves the markers for a successor. */
@@ -128,60 +136,81 @@ export class MarkerWriter {
     this.#lease?.close();
   }
 
-  async #write(wanted: ReadonlyMap<string, string>, options: CallOptions): Promise<void> {
+  /** Resolves with false if the store has lost the lease or the writer record. */
+  async #write(wanted: ReadonlyMap<string, Content>, options: CallOptions): Promise<boolean> {
+    if (this.#lease?.lost.aborted) return false;
+    const changed = [...wanted].filter(([key, content]) => !isDeepStrictEqual(this.#stored.get(key)?.content, content));
+    const vacated = [...this.#stored.keys()].filter((key) => key.startsWith(ADDRESSES_PREFIX) && !wanted.has(key));
+    if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
     // A lease survives an outage of the store, however long.
     this.#lease ??= await this.#client.keepLease(MARKER_TTL_SECONDS, { ...options, onOverdue() {} });
     const { id } = this.#lease;
     const recordKey = this.#recordKey(this.#lease);
-    for (const key of wanted.keys()) this.#removed.delete(key);
-    const changed = [...wanted].filter(([key, value]) => this.#stored.get(key) !== value);
-    const vacated = [...this.#stored.keys()].filter((key) => key.startsWith(ADDRESSES_PREFIX) && !wanted.has(key));
-    if (changed.length + vacated.length === 0 && !this.#isRecordDue) return;
-
     const claimed = changed.map(([key]) => key).filter((key) => key.startsWith(ADDRESSES_PREFIX));
     const [record, ...addresses] = await this.#read([recordKey, ...claimed], options);
-    if (this.#detectReset(record)) return this.#write(wanted, options);
+    if (this.#isOutdated(record)) return false;
+
     const evicted = addresses.flatMap((kv) => (kv?.lease === id ? [] : toMarkerKeys(kv)));
-    const tombstones = this.#owesTombstones ? this.#removed : new Set<string>();
+    // Both stay in order if the clock is set back.
+    const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
+    const written = changed.map(([key, content]): [string, Written] => {
+      const text = typeof content === 'string' ? content : writeMarker({ ...content, writer: this.#writer, writtenMs });
+      return [key, { content, text }];
+    });
+    this.#writtenMs = writtenMs;
     this.#isRecordDue = true;
     for (const [key] of changed) this.#stored.set(key, undefined);
-    const revision = await this.#commit(
-      [
-        ...[...new Set(evicted)].filter((key) => !wanted.has(key) && !tombstones.has(key)).map((key) => del(key)),
-        ...vacated.map((key) => this.#ifOwn(key, del(key))),
-        ...[...tombstones].map((key) => this.#ifOwnOrAbsent(key, put(key, valueBytes(TOMBSTONE), id))),
-        ...changed.map(([key, value]) => put(key, valueBytes(value), id)),
-        put(recordKey, undefined, id),
-      ],
-      options,
-    );
+    try {
+      this.#recordRevision = await this.#commit(
+        [
+          ...[...new Set(evicted)].filter((key) => !wanted.has(key)).map((key) => del(key)),
+          ...vacated.map((key) => this.#ifOwn(key, del(key))),
+          ...written.map(([key, { text }]) => put(key, valueBytes(text), id)),
+          put(recordKey, valueBytes(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs })), id),
+        ],
+        options,
+      );
+    } catch (error) {
+      if (hasCode(error, 'LeaseNotFound')) return false;
+      throw error;
+    }
     for (const key of vacated) this.#stored.delete(key);
-    for (const [key, value] of changed) this.#stored.set(key, value);
-    this.#recordRevision = revision;
+    for (const [key, each] of written) this.#stored.set(key, each);
     this.#isRecordDue = false;
-    this.#owesTombstones = false;
-  }
-
-  /** A later revision is no reset, but a write whose response was lost. */
-  #detectReset(record: KeyValue | undefined): boolean {
-    if ((record?.mod_revision ?? 0) >= this.#recordRevision) return false;
-    this.#rewriteAll();
     return true;
   }
 
-  #dropLease(): void {
-    this.#lease?.close();
-    this.#lease = undefined;
-    this.#rewriteAll();
+  /** A later revision is no reset, but a write whose response was lost. */
+  #isOutdated(record: KeyValue | undefined): boolean {
+    return (record?.mod_revision ?? 0) < this.#recordRevision;
   }
 
-  /** Readers treat a marker that a restore or rebuild has lost as still present, so removals need a tombstone. */
-  #rewriteAll(): void {
-    for (const key of this.#stored.keys()) this.#stored.set(key, undefined);
+  /** Continues on a new lease, because a restore can bring back deleted markers on the old one. */
+  async #startOver(options: CallOptions): Promise<void> {
+    const others = (await this.#listRecords(options)).map(({ value }) => readWriterRecord(textOf(value)));
+    this.#lease?.close();
+    this.#lease = undefined;
+    this.#stored.clear();
     this.#recordRevision = 0;
     this.#isRecordDue = true;
-    this.#owesTombstones = true;
+    // A second process with the same name has revoked the lease. To do the same would start an endless exchange.
+    if (others.some((record) => record !== undefined && record.writtenMs > this.#writtenMs)) return;
+    this.#isSweepDue = true;
     this.#onReset();
+  }
+
+  async #sweep(options: CallOptions): Promise<void> {
+    for (const { lease } of await this.#listRecords(options)) {
+      if (lease === 0n || lease === this.#lease?.id) continue;
+      await this.#client.leaseRevoke(lease, options).catch((error: unknown) => {
+        if (!hasCode(error, 'LeaseNotFound')) throw error;
+      });
+    }
+    this.#isSweepDue = false;
+  }
+
+  async #listRecords(options: CallOptions): Promise<readonly KeyValue[]> {
+    return (await this.#client.getPrefix(formatWriterPrefix(this.#writer), options)).kvs;
   }
 
   #markerKeys(): string[] {
@@ -189,17 +218,11 @@ export class MarkerWriter {
   }
 
   #recordKey({ id }: KeptLease): string {
-    return this.#writerPrefix + id.toString(16);
+    return formatWriterPrefix(this.#writer) + id.toString(16);
   }
 
   #ifOwn(key: string, operation: RequestOp): RequestOp {
     return { request_txn: { compare: [hasLease(key, this.#lease?.id ?? 0n)], success: [operation], failure: [] } };
-  }
-
-  #ifOwnOrAbsent(key: string, operation: RequestOp): RequestOp {
-    return {
-      request_txn: { compare: [hasLease(key, 0n)], success: [operation], failure: [this.#ifOwn(key, operation)] },
-    };
   }
 
   async #read(keys: readonly string[], options: CallOptions): Promise<(KeyValue | undefined)[]> {
@@ -223,26 +246,25 @@ export class MarkerWriter {
   }
 }
 
-function toPairs(instances: MarkedInstances): Map<string, string> {
-  const pairs = new Map<string, string>();
+function toContents(instances: MarkedInstances): Map<string, Content> {
+  const contents = new Map<string, Content>();
   const addresses = new Map<string, string[]>();
   for (const [fullName, instance] of instances) {
     const leases = Object.fromEntries([...instance.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
-    pairs.set(MARKERS_PREFIX + fullName, writeMarker({ leases, fixedMs: readHoldAttribute(instance.attrs) }));
+    contents.set(MARKERS_PREFIX + fullName, { leases, fixedMs: readHoldAttribute(instance.attrs) });
     if (instance.port === 0) continue;
-    const key = `${ADDRESSES_PREFIX}${instance.protocol}/${formatEndpoint(instance)}`;
+    const key = formatAddressKey(instance);
     const names = addresses.get(key) ?? [];
     names.push(fullName);
     addresses.set(key, names);
   }
-  for (const [key, names] of addresses) pairs.set(key, JSON.stringify({ instances: names.sort() }));
-  return pairs;
+  for (const [key, names] of addresses) contents.set(key, writeAddressRecord(names));
+  return contents;
 }
 
 /** The markers of the instances in an address record. An owner that is still running restores them. */
 function toMarkerKeys(record: KeyValue | undefined): string[] {
-  const { instances } = objectOf(record === undefined ? '' : textOf(record.value));
-  return isStringList(instances) ? (instances as string[]).map((fullName) => MARKERS_PREFIX + fullName) : [];
+  return record === undefined ? [] : readAddressRecord(textOf(record.value)).map((name) => MARKERS_PREFIX + name);
 }
 
 /** Another writer can have the same name and ID under other prefixes. The later marker wins, as two would never settle. */

@@ -2,18 +2,19 @@
 import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';
-import type { CatalogState } from '../../model/holds/catalog-state.ts';
+import type { CatalogState, LostMarker } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES, formatRange, RECORD_PREFIXES, type RecordRange } from '../../model/holds/hold-records.ts';
+import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
+import { HOLD_MS_MAX, WRITERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { prefixRange } from '../key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
+import { followLostMarkers } from './lost-markers.ts';
 
 /** For more services, the whole prefixes are mirrored instead. */
 export const SEPARATE_SERVICES_MAX = 16;
 export const DENIED_RETRY_MS = 60_000;
-/** All mirrors of a reader list again within this time of a restore, and not all of them can detect it. */
-const RESET_WINDOW_MS = 15_000;
 
 export interface RecordMirrorParts {
   readonly client: MirrorClient;
@@ -28,6 +29,7 @@ export class RecordMirrors {
   readonly #followed = new Map<string, AbortController>();
   readonly #running = new Set<Promise<void>>();
   #resetUntilMs = Number.NEGATIVE_INFINITY;
+  #resumedFromMs: number | undefined;
   #isClosed = false;
 
   constructor(parts: RecordMirrorParts) {
@@ -44,11 +46,13 @@ export class RecordMirrors {
     for (const name of added) {
       const stop = new AbortController();
       this.#followed.set(name, stop);
-      for (const prefix of RECORD_PREFIXES) {
-        const running = this.#run({ prefix, name }, stop.signal).finally(() => this.#running.delete(running));
-        this.#running.add(running);
-      }
+      for (const prefix of RECORD_PREFIXES) this.#spawn(this.#run({ prefix, name }, stop.signal));
     }
+  }
+
+  /** The reader starts with saved markers, which the store last confirmed at this time. */
+  resumeFrom(confirmedMs: number): void {
+    this.#resumedFromMs = confirmedMs;
   }
 
   noteReset(): void {
@@ -61,6 +65,11 @@ export class RecordMirrors {
     await Promise.all(this.#running);
   }
 
+  #spawn(work: Promise<void>): void {
+    const running = work.finally(() => this.#running.delete(running));
+    this.#running.add(running);
+  }
+
   async #run(range: RecordRange, signal: AbortSignal): Promise<void> {
     const { client, state, tracker, onChange, onDenied } = this.#parts;
     const deny = (): number => {
@@ -71,14 +80,28 @@ export class RecordMirrors {
     const onError = ({ code }: RosterError): void => {
       if (code === 'PermissionDenied') state.records.deny(range);
     };
-    const onConfirmed = (): void => state.records.confirm(range);
+    let confirmedMs = this.#resumedFromMs ?? Date.now();
+    let gapMs = 0;
+    let search = new AbortController();
+    const onConfirmed = (): void => {
+      gapMs = Date.now() - confirmedMs;
+      confirmedMs += gapMs;
+      state.records.confirm(range);
+    };
     const options = { signal, tracker, source: range, onDenied: deny, onError, onConfirmed };
     for await (const update of mirror(client, prefixRange(formatRange(range)), options)) {
       if (signal.aborted) break;
       if (update.kind === 'progress') continue;
       if (update.kind === 'list') {
         const pairs = update.kvs.map(({ key, value }) => [byteStringToUtf8(key), textOf(value)] as const);
-        state.replaceRecords(range, pairs, update.cause === 'reset' || performance.now() < this.#resetUntilMs);
+        const lost = state.replaceRecords(range, pairs);
+        const isReset = update.cause === 'reset' || performance.now() < this.#resetUntilMs;
+        search.abort();
+        search = new AbortController();
+        // After so long, the record of a writer that has stopped cleanly may have expired.
+        if (gapMs >= HOLD_MS_MAX && !isReset) for (const each of lost) state.retract(each);
+        else this.#spawn(this.#follow(lost, search.signal));
+        this.#resumedFromMs = undefined;
       } else {
         for (const { type, kv } of update.events) {
           const value = type === EventType.values.DELETE ? undefined : textOf(kv.value);
@@ -87,6 +110,21 @@ export class RecordMirrors {
       }
       onChange();
     }
+    search.abort();
     tracker.forget(range);
+  }
+
+  #follow(lost: readonly LostMarker[], signal: AbortSignal): Promise<void> {
+    const { client, state, tracker, onChange } = this.#parts;
+    const onDeleted = (markers: readonly LostMarker[]): void => {
+      for (const each of markers) state.retract(each);
+      onChange();
+    };
+    const onDenied = (): number => {
+      this.#parts.onDenied(WRITERS_PREFIX);
+      onDeleted(lost);
+      return DENIED_RETRY_MS;
+    };
+    return followLostMarkers(lost, { client, tracker, signal, onDeleted, onDenied });
   }
 }

@@ -15,9 +15,9 @@ const NAMED_MAX = 5;
 /** Lists of one service under different prefixes are reported together. */
 export function toHoldStatus(lists: readonly InstanceList[]): HoldStatus[] {
   const services = new Map<string, { ids: Set<string>; sinceMs: number }>();
-  for (const { name, held } of lists) {
-    for (const { instance, absence } of held) {
-      if (!absence.isListed) continue;
+  for (const list of lists) {
+    const { name } = list;
+    for (const { instance, absence } of list.listedHeld()) {
       const { ids = new Set<string>(), sinceMs = absence.sinceMs } = services.get(name) ?? {};
       services.set(name, { ids: ids.add(instance.id), sinceMs: Math.min(sinceMs, absence.sinceMs) });
     }

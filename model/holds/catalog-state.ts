@@ -3,12 +3,20 @@
  * reads, and calls {@link CatalogState.settle} after each batch. It has no clock and does no I/O.
  */
 import { InvalidRecord } from '../invalid-record.ts';
+import { isUsable } from '../services/catalog.ts';
 import { MARKERS_PREFIX } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { readInstance } from '../services/layout.ts';
 import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from './hold-records.ts';
 import { type HoldPolicy, InstanceList, type MissingInstance } from './instance-list.ts';
-import { type CatalogInstance, type Registration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
+import { MarkerHorizon } from './marker-horizon.ts';
+import {
+  type CatalogInstance,
+  type Mark,
+  type Registration,
+  type StoredValue,
+  TrackedInstance,
+} from './tracked-instance.ts';
 
 /** An instance that a restore brought back counts only if it outlives this, which is several TTLs. */
 const UNPROVEN_MS = 120_000;
@@ -24,6 +32,17 @@ export interface InstanceKey {
 
 /** `before` or `after` is undefined if the instance came or left. */
 export type InstanceChange = readonly [before: CatalogInstance | undefined, after: CatalogInstance | undefined];
+
+export interface LostMarker {
+  readonly list: InstanceList;
+  readonly tracked: TrackedInstance;
+  readonly mark: Mark;
+}
+
+/** False once the marker has been written again or retracted, or the instance was released. */
+export function isStillLost({ list, tracked, mark }: LostMarker): boolean {
+  return tracked.mark === mark && mark.state === 'lost' && list.instances.get(tracked.instance.id) === tracked;
+}
 
 export interface Settled {
   /** The lists that may have changed. */
@@ -51,6 +70,7 @@ const addressOf = (instance: Instance): string => `${instance.protocol}/${format
 
 export class CatalogState {
   readonly records = new HoldRecords();
+  readonly horizon = new MarkerHorizon();
   readonly #policy: HoldPolicy;
   readonly #mergesLayouts: boolean;
   readonly #lists = new Map<string, InstanceList[]>();
@@ -87,8 +107,8 @@ export class CatalogState {
     return this.#lists.get(name)?.find((list) => this.#mergesLayouts || list.prefix === prefix);
   }
 
-  /** `isReset`: the record is from the first list after a restore or rebuild. */
-  put(record: Registration, nowMs: number, isReset = false): void {
+  /** `isKnownReset`: the record is from the first list after a restore or rebuild. */
+  put(record: Registration, nowMs: number, isKnownReset = false): void {
     const { prefix, instance, lease, value, modified } = record;
     const known = this.findList({ prefix, name: instance.name })?.instances.get(instance.id);
     const old = known?.records.find((each) => each.prefix === prefix);
@@ -96,15 +116,22 @@ export class CatalogState {
       known.isFromDisk = false;
       return;
     }
-    if (isReset && known?.mark !== undefined && known.hasRecoveredFrom(record)) {
-      // The restore has lost the current record, which counts as an expiry.
+    // A compaction can hide a restore from the mirror.
+    const isReset = isKnownReset || modified < (old?.modified ?? 0);
+    const isProtected = known?.mark !== undefined && known.mark.state !== 'retracted' && isUsable(known.instance);
+    if (isReset && isProtected && !isUsable(instance)) {
+      // The restore may have lost a later recovery, which counts as an expiry.
       this.delete({ prefix, name: instance.name, id: instance.id });
+      known.doubted = record;
       return;
     }
     const [list, tracked] = this.track(record);
-    const wasListed = known !== undefined && (known.absence === undefined || known.absence.phase === 'held');
+    const wasListed = known !== undefined && isUsable(known.instance) && (known.absence?.phase ?? 'held') === 'held';
     if (!isReset) tracked.unprovenUntilMs = 0;
-    else if (!wasListed) tracked.unprovenUntilMs = nowMs + UNPROVEN_MS;
+    else if (!wasListed) {
+      tracked.unprovenUntilMs = nowMs + UNPROVEN_MS;
+      tracked.provenAfterMs = this.horizon.read(nowMs);
+    }
     if (!isReset && (known === undefined || addressOf(known.instance) !== addressOf(instance)))
       this.#supersede(record, nowMs);
     tracked.supersededMs = Number.NEGATIVE_INFINITY;
@@ -164,15 +191,27 @@ export class CatalogState {
     }
   }
 
-  replaceRecords(range: RecordRange, pairs: Iterable<readonly [string, string]>, isReset: boolean): void {
+  /** Returns the markers that are missing from the list. Each counts until it is passed to {@link retract}. */
+  replaceRecords(range: RecordRange, pairs: Iterable<readonly [string, string]>): LostMarker[] {
     this.records.replace(range, pairs);
+    const lost: LostMarker[] = [];
     for (const list of this.lists(range.name)) {
-      for (const tracked of list.instances.values()) {
-        if (isReset && range.prefix === MARKERS_PREFIX && tracked.mark?.state === 'present')
-          tracked.mark.state = 'lost';
+      for (const [id, tracked] of list.instances) {
         this.#touch(list, tracked);
+        const { mark } = tracked;
+        if (range.prefix !== MARKERS_PREFIX || mark === undefined || mark.state === 'retracted') continue;
+        if (this.records.describeMarker(list.name, id).marker !== undefined) continue;
+        mark.state = 'lost';
+        lost.push({ list, tracked, mark });
       }
     }
+    return lost;
+  }
+
+  retract(lost: LostMarker): void {
+    if (!isStillLost(lost)) return;
+    lost.mark.state = 'retracted';
+    this.#touch(lost.list, lost.tracked);
   }
 
   /** Applies the changes since the last call, and the deadlines that have passed. */
@@ -182,10 +221,20 @@ export class CatalogState {
       for (const tracked of instances) if (tracked.dueMs <= nowMs) this.#touch(list, tracked);
     }
     const changes: InstanceChange[] = [];
-    const lists = [...this.#dirty.keys()];
-    for (const [list, instances] of this.#dirty) this.#settleList(list, instances, nowMs, changes);
-    this.#dirty.clear();
-    return { lists, changes };
+    const lists = new Set<InstanceList>();
+    for (const [list, instances] of this.#dirty) {
+      this.#dirty.delete(list);
+      lists.add(list);
+      this.#settleList(list, instances, nowMs, changes);
+      for (const tracked of instances) {
+        const { doubted, mark, instance } = tracked;
+        if (doubted === undefined || (list.instances.get(instance.id) === tracked && mark?.state !== 'retracted'))
+          continue;
+        tracked.doubted = undefined;
+        this.put(doubted, nowMs);
+      }
+    }
+    return { lists: [...lists], changes };
   }
 
   #settleList(list: InstanceList, dirty: Set<TrackedInstance>, nowMs: number, changes: InstanceChange[]): void {
@@ -197,6 +246,7 @@ export class CatalogState {
       const { instance } = tracked;
       tracked.update(this.records.describeMarker(list.name, instance.id), nowMs);
       list.note(tracked);
+      if (tracked.mark !== undefined) this.horizon.note(tracked.mark.writtenMs, nowMs);
       if (tracked.instance === instance) continue;
       this.#unindex(instance, tracked);
       this.#index(list, tracked);

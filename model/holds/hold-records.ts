@@ -8,6 +8,9 @@ import type { MarkerFacts } from './tracked-instance.ts';
 export const RECORD_PREFIXES = [MARKERS_PREFIX, OVERRIDES_PREFIX] as const;
 export type RecordPrefix = (typeof RECORD_PREFIXES)[number];
 
+/** How many deleted markers are remembered, for instances whose own events arrive later. */
+const DELETED_MARKERS_MAX = 1_000;
+
 /** Stands for all services in place of a name. */
 export const ALL_SERVICES = '';
 
@@ -27,6 +30,10 @@ export class HoldRecords {
     [OVERRIDES_PREFIX]: new Map(),
   };
   readonly #access = new Map<string, 'listed' | 'denied'>();
+  /** By `<name>/<id>`, oldest first. */
+  readonly #deleted = new Map<string, string>();
+  /** By service. It outlasts the key, so that an earlier `forget` has no effect when a restore brings it back. */
+  readonly #forgottenAt = new Map<string, string>();
 
   /** `value` is undefined for a deleted key. Returns the service and ID that the key is about. */
   set(prefix: RecordPrefix, key: string, value: string | undefined): readonly [name: string, id: string] {
@@ -34,6 +41,7 @@ export class HoldRecords {
     const id = rest.join('/');
     const services = this.#values[prefix];
     const values = services.get(name) ?? new Map<string, string>();
+    if (prefix === MARKERS_PREFIX) this.#remember(name, id, values.get(id), value);
     if (value === undefined) values.delete(id);
     else values.set(id, value);
     if (values.size === 0) services.delete(name);
@@ -65,7 +73,9 @@ export class HoldRecords {
   describeMarker(name: string, id: string): MarkerFacts {
     const values = this.#values[MARKERS_PREFIX].get(name);
     const isKnown = this.#accessTo(MARKERS_PREFIX, name) === 'listed';
-    return { marker: toMarker(values?.get(id)), isKnown, forgottenAt: values?.get('') ?? '' };
+    const marker = toMarker(values?.get(id));
+    const deleted = marker === undefined ? toMarker(this.#deleted.get(`${name}/${id}`)) : undefined;
+    return { marker, deleted, isKnown, forgottenAt: this.#forgottenAt.get(name) ?? '' };
   }
 
   describeList(name: string): ListFacts {
@@ -73,6 +83,16 @@ export class HoldRecords {
       isInformed: RECORD_PREFIXES.every((prefix) => this.#accessTo(prefix, name) !== 'denied'),
       isDrained: (id) => isDraining(this.#values[OVERRIDES_PREFIX].get(name)?.get(id)),
     };
+  }
+
+  #remember(name: string, id: string, before: string | undefined, after: string | undefined): void {
+    if (id === '' && after !== undefined && after > (this.#forgottenAt.get(name) ?? ''))
+      this.#forgottenAt.set(name, after);
+    this.#deleted.delete(`${name}/${id}`);
+    if (before === undefined || after !== undefined) return;
+    this.#deleted.set(`${name}/${id}`, before);
+    const [oldest = ''] = this.#deleted.keys();
+    if (this.#deleted.size > DELETED_MARKERS_MAX) this.#deleted.delete(oldest);
   }
 
   #accessTo(prefix: RecordPrefix, name: string): 'listed' | 'denied' | undefined {

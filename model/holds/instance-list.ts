@@ -6,6 +6,8 @@ import { Vacancies } from './vacancies.ts';
 
 /** Expiries within this time count as one event. */
 export const EXPIRY_WINDOW_MS = 60_000;
+/** Expiries this close together are treated as if they had arrived in one batch. */
+const SIMULTANEOUS_MS = 500;
 /** How long a registration of the same address excludes a hold. It can precede the expiry by a TTL. */
 const SUPERSEDED_MS = 120_000;
 /** Fewer unmarked instances often stop together on purpose, as in a restart. */
@@ -72,6 +74,16 @@ export class InstanceList {
     );
   }
 
+  /** The held instances that are in the whole list, or in the list for one of their tags. */
+  listedHeld(): MissingInstance[] {
+    const listed = new Set(this.selectHeld());
+    const others = this.#held.filter((each) => each.absence.isListed && !listed.has(each));
+    for (const tag of new Set(others.flatMap(({ instance }) => instance.tags))) {
+      for (const each of this.selectHeld(({ tags }) => tags.includes(tag))) listed.add(each);
+    }
+    return [...listed];
+  }
+
   /** The usable instances, followed by missing ones without a marker if they outnumber those. */
   guarded(filter = ALL): CatalogInstance[] {
     const usable = this.select(filter).filter(isUsable);
@@ -99,6 +111,10 @@ export class InstanceList {
   /** `arrived` are the instances that have only just become usable. Returns those that were or still are missing. */
   applyRules(facts: ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): MissingInstance[] {
     const missing = [...this.#missing];
+    // The last instance to expire may be one that cannot be held, such as that of an older agent.
+    const hasLoss = missing.some(({ absence, mark, instance }) => {
+      return absence.sinceMs === nowMs && mark?.state !== 'retracted' && isUsable(instance);
+    });
     let hasAged = false;
     for (const each of missing) {
       if (nowMs < this.#keptUntilMs(each, facts)) continue;
@@ -107,7 +123,7 @@ export class InstanceList {
     }
     const expired = [...this.#missing].filter((each) => this.#isHoldable(each, facts, nowMs));
     if (expired.length === 0) this.before.clear();
-    else this.#weigh(expired, arrived, hasAged, nowMs);
+    else this.#weigh(expired, arrived, { hasAged, hasLoss }, nowMs);
     this.#held = this.#releaseDisplaced(expired.filter(({ absence }) => absence.phase === 'held')).sort(
       (a, b) => b.absence.sinceMs - a.absence.sinceMs || (a.instance.id < b.instance.id ? -1 : 1),
     );
@@ -123,7 +139,7 @@ export class InstanceList {
   #weigh(
     expired: readonly MissingInstance[],
     arrived: ReadonlySet<TrackedInstance>,
-    hasAged: boolean,
+    { hasAged, hasLoss }: { hasAged: boolean; hasLoss: boolean },
     nowMs: number,
   ): void {
     const isHolding = expired.some(({ absence }) => absence.phase === 'held');
@@ -133,15 +149,12 @@ export class InstanceList {
       this.before = new Map(survivors.map(({ instance }) => [instance.id, instance]));
     }
     for (const { instance } of expired) if (!this.before.has(instance.id)) this.before.set(instance.id, instance);
-    // During an upgrade, the last instance to expire may be one of an older agent.
-    const hasLostUnmarked = [...this.#missing].some(
-      ({ mark, absence }) => mark === undefined && absence.sinceMs === nowMs,
-    );
-    if (fresh.length === 0 && !hasLostUnmarked) return;
+    if (fresh.length === 0 && !hasLoss) return;
     const isMajority = 2 * expired.length > this.before.size || expired.length > this.#serving().length;
     for (const each of isMajority ? expired : fresh) {
       // An instance that has already left the list must prove that it is alive.
-      if (each.absence.phase === 'removed') each.absence.isListed = !this.needsProbe(each);
+      if (each.absence.phase === 'removed' && nowMs - each.absence.sinceMs >= SIMULTANEOUS_MS)
+        each.absence.isListed = !this.needsProbe(each);
       each.absence.phase = isMajority ? 'held' : 'removed';
     }
   }

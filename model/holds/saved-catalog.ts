@@ -1,6 +1,7 @@
 /** A reader's catalog as JSON, from which it resumes after a restart. */
 import { InvalidRecord, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString, isStringList } from '../json.ts';
+import { isWriter } from '../services/hold-marker.ts';
 import { type Instance, readDocument } from '../services/instance.ts';
 import { type CatalogState, type InstanceKey, readRegistration } from './catalog-state.ts';
 import type { InstanceList } from './instance-list.ts';
@@ -67,10 +68,11 @@ export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
 /** Adds the instances whose keys the reader still reads. */
 export function restoreCatalog(
   state: CatalogState,
-  { lists }: SavedCatalog,
+  { lists, confirmedMs }: SavedCatalog,
   isRead: (key: InstanceKey) => boolean,
   nowMs: number,
 ): void {
+  state.horizon.resumeFrom(confirmedMs);
   for (const { name, instances, before } of lists) {
     let restored: InstanceList | undefined;
     for (const { id, records, mark, absence, isUnproven } of instances) {
@@ -113,8 +115,12 @@ const isSavedInstance = ({ id, records, mark, absence }: Fields): boolean =>
 const isStoredValue = ({ prefix, value, lease, created, modified }: Fields): boolean =>
   [prefix, value, lease].every(isString) && [created, modified].every(isCount);
 
-const isMark = ({ leases, fixedMs = 0, state, forgottenAt }: Fields): boolean =>
-  isStringList(leases) && isCount(fixedMs) && isOneOf(state, ['present', 'lost', 'retracted']) && isString(forgottenAt);
+const isMark = ({ leases, fixedMs = 0, writer, writtenMs, state, forgottenAt }: Fields): boolean =>
+  isStringList(leases) &&
+  [fixedMs, writtenMs].every(isCount) &&
+  isWriter(writer) &&
+  isOneOf(state, ['present', 'lost', 'retracted']) &&
+  isString(forgottenAt);
 
 const isAbsence = ({ sinceMs, phase, isListed }: Fields): boolean =>
   typeof sinceMs === 'number' && isOneOf(phase, ['new', 'removed', 'held']) && typeof isListed === 'boolean';

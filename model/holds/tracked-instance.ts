@@ -1,6 +1,6 @@
 /** What a reader knows about one instance: its records in the store, its hold marker, and whether it has gone missing. */
 import { isUsable } from '../services/catalog.ts';
-import type { HoldMarker } from '../services/hold-marker.ts';
+import type { HoldMarker, MarkerOrigin } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 
@@ -9,8 +9,6 @@ import type { InstanceRecord } from '../services/layout.ts';
  * record exists.
  */
 const DETAILS_GRACE_MS = 10_000;
-/** How many records of an unusable instance are remembered, to recognize them after a restore. */
-const UNUSABLE_RECORDS_MAX = 8;
 
 /** The value and metadata of an instance's key. */
 export interface StoredValue {
@@ -34,11 +32,11 @@ export interface CatalogInstance extends Instance {
   readonly held?: true;
 }
 
-export interface Mark {
+export interface Mark extends MarkerOrigin {
   /** The instance's leases when a marker last covered it. */
   readonly leases: readonly string[];
   readonly fixedMs: number | undefined;
-  /** `lost`: the marker is missing because the store was restored or rebuilt, and still counts. */
+  /** `lost`: a list lacked the marker. It still counts until its writer's record shows that it was deleted. */
   state: 'present' | 'lost' | 'retracted';
   /** The service's latest `forget` while the marker was present. A later one retracts a lost marker. */
   readonly forgottenAt: string;
@@ -56,6 +54,8 @@ export interface Absence {
 /** What the store says about an instance's marker. */
 export interface MarkerFacts {
   readonly marker: HoldMarker | undefined;
+  /** The previous marker, if it was deleted recently. */
+  readonly deleted: HoldMarker | undefined;
   /** Whether the service's markers have been read. */
   readonly isKnown: boolean;
   readonly forgottenAt: string;
@@ -74,11 +74,14 @@ export class TrackedInstance {
   isFromDisk = false;
   /** Until then, this may be a dead instance that a restore has brought back. */
   unprovenUntilMs = 0;
+  /** A marker that was written later is not from the backup, and proves that the instance is alive. */
+  provenAfterMs = Number.POSITIVE_INFINITY;
   /** When another instance last registered this address. */
   supersededMs = Number.NEGATIVE_INFINITY;
   /** What listeners were last told. */
   published: CatalogInstance | undefined;
-  #unusable: readonly Registration[] | undefined;
+  /** A failure or drain that a restore may have brought back. It takes effect when the instance is released. */
+  doubted: Registration | undefined;
   #wasMarked = false;
   #detailsUntilMs = 0;
   #view: CatalogInstance | undefined;
@@ -109,23 +112,17 @@ export class TrackedInstance {
 
   /** Whether it is registered, usable and known to be more than a leftover. */
   get isServing(): boolean {
-    return this.records.length > 0 && isUsable(this.instance) && this.unprovenUntilMs === 0;
-  }
-
-  /** Whether the record shows a failure or drain from which this instance is known to have recovered. */
-  hasRecoveredFrom({ modified, lease, value }: Registration): boolean {
-    const isSame = (old: Registration): boolean =>
-      old.modified === modified && old.lease === lease && old.value === value;
-    return isUsable(this.instance) && this.#unusable?.some(isSame) === true;
+    return this.absence === undefined && isUsable(this.instance) && this.unprovenUntilMs === 0;
   }
 
   put(record: Registration): void {
-    if (!isUsable(record.instance)) this.#unusable = [...(this.#unusable ?? []), record].slice(-UNUSABLE_RECORDS_MAX);
+    if (this.doubted?.prefix === record.prefix) this.doubted = undefined;
     this.records = [...this.records.filter(({ prefix }) => prefix !== record.prefix), record];
     this.isFromDisk = false;
   }
 
   delete(prefix: string): void {
+    if (this.doubted?.prefix === prefix) this.doubted = undefined;
     this.records = this.records.filter((record) => record.prefix !== prefix);
   }
 
@@ -146,6 +143,7 @@ export class TrackedInstance {
       }
     }
     this.#updateMark(facts);
+    if (this.mark !== undefined && this.mark.writtenMs > this.provenAfterMs) this.unprovenUntilMs = 0;
   }
 
   #keepsDetails(latest: Registration, nowMs: number): boolean {
@@ -159,10 +157,14 @@ export class TrackedInstance {
     return false;
   }
 
-  #updateMark({ marker, isKnown, forgottenAt }: MarkerFacts): void {
+  #updateMark({ marker, deleted, isKnown, forgottenAt }: MarkerFacts): void {
     const records = this.lastRecords;
-    if (marker !== undefined && records.every(({ prefix, lease }) => marker.leases[prefix] === lease)) {
-      this.mark = { leases: records.map(({ lease }) => lease), fixedMs: marker.fixedMs, state: 'present', forgottenAt };
+    const latest = marker ?? deleted;
+    if (latest !== undefined && records.every(({ prefix, lease }) => latest.leases[prefix] === lease)) {
+      const { fixedMs, writer, writtenMs } = latest;
+      const leases = records.map(({ lease }) => lease);
+      const state = marker === undefined ? 'retracted' : 'present';
+      this.mark = { leases, fixedMs, writer, writtenMs, state, forgottenAt };
       return;
     }
     const { mark } = this;

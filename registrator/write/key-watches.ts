@@ -9,7 +9,8 @@ export const WATCHED_KEYS_MAX = 1_000;
 /** Limits the write rate if another program keeps overwriting a key. */
 export const REPAIR_INTERVAL_MS = 500;
 
-type Wanted = ReadonlyMap<string, { readonly value: string }>;
+/** Without a value, only a deletion counts. */
+type Wanted = ReadonlyMap<string, { readonly value?: string }>;
 
 export class KeyWatches {
   readonly #registry: Pick<Registry, 'watch'>;
@@ -58,7 +59,8 @@ export class KeyWatches {
   }
 
   #isAsWanted(key: string, found: StoredKey | undefined): boolean {
-    return found !== undefined && this.#isOwnLease(found.lease) && found.value === this.#wanted.get(key)?.value;
+    const value = this.#wanted.get(key)?.value;
+    return found !== undefined && (value === undefined || (this.#isOwnLease(found.lease) && found.value === value));
   }
 
   #doubt(): void {

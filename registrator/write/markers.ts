@@ -19,18 +19,36 @@ export interface MarkerOptions {
   readonly writer: string;
 }
 
+export interface MarkerEvents {
+  /** The store has lost acknowledged writes. */
+  onReset(): void;
+  /** The markers must be published again. */
+  onRetry(): void;
+}
+
 /** Methods reject if the store is unreachable, so that the reconciler retries them in order. */
 export class Markers {
   readonly #writer: MarkerWriter;
   readonly #prefixes: readonly string[];
   readonly #log: Logger;
+  readonly #onRetry: () => void;
   /** After a rejection, only the periodic comparison tries to publish again. */
   #isRejected = false;
 
-  constructor({ client, writer }: MarkerOptions, layouts: readonly Layout[], log: Logger, onReset: () => void) {
+  constructor(
+    { client, writer }: MarkerOptions,
+    layouts: readonly Layout[],
+    log: Logger,
+    { onReset, onRetry }: MarkerEvents,
+  ) {
     this.#writer = new MarkerWriter(client, writer, onReset);
     this.#prefixes = layouts.filter(({ kind }) => kind !== undefined).map(({ root }) => root);
     this.#log = log;
+    this.#onRetry = onRetry;
+  }
+
+  get recordKey(): string | undefined {
+    return this.#writer.recordKey;
   }
 
   /** Runs before the instances are written. */
@@ -51,8 +69,7 @@ export class Markers {
   ): Promise<void> {
     if (this.#isRejected && !isVerifying) return;
     await this.#tolerate(async () => {
-      await this.#writer.publish(this.#findUsable(desired, stored), options);
-      if (isComplete) await this.#writer.sweep(options);
+      if (!(await this.#writer.publish(this.#findUsable(desired, stored), isComplete, options))) this.#onRetry();
       this.#isRejected = false;
     });
   }

@@ -46,6 +46,8 @@ export interface ReconcilerParts {
   log: Logger;
   /** Returns the keys that the store should hold. Called before every comparison. */
   desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
+  /** Brings the desired state up to date. Called before keys are written after an outage. */
+  catchUp?: (options: CallOptions) => Promise<void> | undefined;
   /** Whether all services of this host are known, so that unwanted keys of a previous run can be removed. */
   complete: () => boolean;
   onChange?: ((change: ServiceChange) => void) | undefined;
@@ -76,6 +78,8 @@ export class Reconciler {
   readonly #leases: Leases;
   readonly #stored: StoredKeys;
   readonly #watches: KeyWatches;
+  /** Detects a deletion of the hold prefix. Single markers are only checked periodically, to save a watch for each. */
+  readonly #markerWatch: KeyWatches;
   readonly #announcer: Announcer;
   readonly #rivals: Rivals;
   readonly #transactions: Transactions;
@@ -90,6 +94,7 @@ export class Reconciler {
   #relistAtMs = 0;
   #verifyDue = false;
   #swept = false;
+  #wasReset = false;
   #dirty = true;
   #trouble = '';
   #wake: (() => void) | undefined;
@@ -111,15 +116,15 @@ export class Reconciler {
       (lease) => this.#leases.isOwn(lease),
       () => this.#leases.doubt(),
     );
+    this.#markerWatch = new KeyWatches(registry, () => true, onDoubt);
     this.#rivals = new Rivals(registry, options.hostname, log);
     this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
     this.#layouts = new PermittedLayouts(options.layouts, registry, log);
-    // A restore can bring back keys that this agent has deleted, on a lease that it still renews.
     const onReset = (): void => {
-      this.#listDue = true;
-      this.trigger();
+      this.#wasReset = true;
     };
-    this.#markers = parts.markers && new Markers(parts.markers, options.layouts, log, onReset);
+    const onRetry = (): void => this.trigger();
+    this.#markers = parts.markers && new Markers(parts.markers, options.layouts, log, { onReset, onRetry });
     this.#announcer = new Announcer(log, onChange);
     const { signal } = this.#stopping;
     const { callTimeoutMs, hostname } = options;
@@ -180,6 +185,7 @@ export class Reconciler {
     this.#wake?.();
     await this.#finished;
     this.#watches.close();
+    this.#markerWatch.close();
     try {
       if (mode !== 'restart') await this.#markers?.release({ timeoutMs: this.#options.callTimeoutMs });
       if (mode !== 'release' || this.#leases.live.length === 0) return;
@@ -258,11 +264,16 @@ export class Reconciler {
     const { pairs } = this.#stored;
     await this.#leases.refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal);
     if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#listDue = true;
-    // Read together with the services, which may be incomplete although all sources report during this pass.
-    const isComplete = this.#parts.complete();
-    const desired = this.#parts.desired(this.#layouts.current);
-    this.#watches.update(desired);
+    let { isComplete, desired } = this.#readDesired();
     await this.#read(desired);
+    const mayBeBehind = isVerifying || this.#trouble !== '';
+    if (mayBeBehind && planWrites(desired, pairs, this.#leases).some(({ kind }) => kind === 'put')) {
+      // The instance may have been drained while this agent was cut off.
+      await this.#parts.catchUp?.(this.#callOptions());
+      const known = desired;
+      ({ isComplete, desired } = this.#readDesired());
+      if ([...desired.keys()].some((key) => !known.has(key))) await this.#stored.verify(desired, this.#callOptions());
+    }
     this.#stored.forgetForeign(desired);
     await this.#markers?.retract(desired, pairs, this.#callOptions());
     try {
@@ -271,7 +282,16 @@ export class Reconciler {
       this.#announcer.compare(desired, pairs);
     }
     await this.#markers?.publish(desired, pairs, { isComplete, isVerifying }, this.#callOptions());
+    const recordKey = this.#markers?.recordKey;
+    this.#markerWatch.update(new Map(recordKey === undefined ? [] : [[recordKey, {}]]));
     if (!this.#swept && isComplete) await this.#sweep(desired);
+  }
+
+  /** Both are read together, because the services may be incomplete although all sources report during the pass. */
+  #readDesired(): { isComplete: boolean; desired: ReadonlyMap<string, Entry> } {
+    const desired = this.#parts.desired(this.#layouts.current);
+    this.#watches.update(desired);
+    return { isComplete: this.#parts.complete(), desired };
   }
 
   async #retryWithoutDeniedLayout(error: unknown): Promise<void> {
@@ -329,6 +349,13 @@ export class Reconciler {
   }
 
   async #compare(desired: ReadonlyMap<string, Entry>, relist: boolean, verify: boolean): Promise<void> {
+    if (verify || this.#trouble !== '') await this.#markers?.verify(this.#callOptions());
+    if (this.#wasReset) {
+      this.#wasReset = false;
+      this.#swept = false;
+      this.#listDue = true;
+      this.#stored.startOver();
+    }
     if (this.#listDue || relist) {
       await this.#stored.list(this.#layouts.current, desired, this.#callOptions());
       this.#listDue = false;
@@ -337,7 +364,6 @@ export class Reconciler {
       await this.#stored.verify(desired, this.#callOptions());
       await this.#rivals.look(this.#callOptions());
     }
-    if (verify) await this.#markers?.verify(this.#callOptions());
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {

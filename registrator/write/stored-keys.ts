@@ -98,6 +98,13 @@ export class StoredKeys {
     return leases;
   }
 
+  /** A restore can bring back the keys of previous runs, which must be taken over or removed as at startup. */
+  startOver(): void {
+    this.#pairs.clear();
+    this.#found = undefined;
+    this.#listed = false;
+  }
+
   forgetAll(): void {
     this.#pairs.clear();
   }

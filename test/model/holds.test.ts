@@ -1,11 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CatalogState, readRegistration } from '../../model/holds/catalog-state.ts';
+import { CatalogState, type LostMarker, readRegistration } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES, RECORD_PREFIXES } from '../../model/holds/hold-records.ts';
+import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
 import { readSavedCatalog, restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
 import type { CatalogInstance, Registration } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { HOLD_MS_MAX, MARKERS_PREFIX, readHoldAttribute, writeMarker } from '../../model/services/hold-marker.ts';
+import {
+  coversMarker,
+  HOLD_MS_MAX,
+  MARKERS_PREFIX,
+  readHoldAttribute,
+  writeMarker,
+} from '../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { runs } from '../support/tier.ts';
 
@@ -25,6 +32,7 @@ interface Details {
   state?: string;
   fixedMs?: number;
   isReset?: boolean;
+  writtenMs?: number;
 }
 
 /** A reader, and the writes of agents as it receives them. Held instances are shown with a star. */
@@ -32,9 +40,10 @@ class Reader {
   readonly state = new CatalogState({ maxMs: HOLD_MS_MAX, isProbing: true, guardMs: 60_000 }, true);
   now = 1_000_000;
   revision = 1;
+  lost: LostMarker[] = [];
 
   constructor(ids = '') {
-    for (const prefix of RECORD_PREFIXES) this.state.replaceRecords({ prefix, name: ALL_SERVICES }, [], false);
+    for (const prefix of RECORD_PREFIXES) this.state.replaceRecords({ prefix, name: ALL_SERVICES }, []);
     for (const id of ids) this.register(id);
   }
 
@@ -55,9 +64,9 @@ class Reader {
     return this.wait(0);
   }
 
-  mark(id: string, { lease = id, fixedMs }: Details = {}) {
+  mark(id: string, { lease = id, fixedMs, writtenMs = this.now }: Details = {}) {
     const leases = Object.fromEntries(LAYOUTS.map((prefix) => [prefix, lease]));
-    return this.record(id, writeMarker({ leases, fixedMs }));
+    return this.record(id, writeMarker({ leases, fixedMs, writer: id, writtenMs }));
   }
 
   record(id: string, value: string | undefined) {
@@ -85,7 +94,7 @@ class Reader {
   }
 
   rebuild(ids: string) {
-    this.state.replaceRecords({ prefix: MARKERS_PREFIX, name: ALL_SERVICES }, [], true);
+    this.lost = this.state.replaceRecords({ prefix: MARKERS_PREFIX, name: ALL_SERVICES }, []);
     return this.wait(0).expire(ids);
   }
 
@@ -120,6 +129,10 @@ describe('expired instances', () => {
     const reader = new Reader('abcd').expire('ab').wait(59_000).expire('c');
     expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['c* d', 'a* b* c* d']);
     expect(new Reader('abcd').expire('ab').wait(60_000).expire('c').list()).toBe('d');
+  });
+
+  it('need no probe if they left a moment before the majority formed', () => {
+    expect(new Reader('abcd').expire('ab').wait(20).expire('c').list()).toBe('a* b* c* d');
   });
 
   it('are held if the last one expires, for a day', () => {
@@ -158,6 +171,20 @@ describe('expired instances', () => {
       .expire('a')
       .register('x', { tags: ['green', 'prod'] });
     expect([reader.list(), reader.list('blue'), reader.list('prod')]).toEqual(['x', 'a*', 'x']);
+  });
+
+  it('are reported only while a list has room for them', () => {
+    const report = (reader: Reader) =>
+      names(reader.state.holding.flatMap((list) => list.listedHeld().map(({ view }) => view)));
+    expect(report(new Reader('abc').expire('abc').register('x'))).toBe('a* b*');
+    expect(
+      report(
+        new Reader()
+          .register('a', { tags: ['blue'] })
+          .expire('a')
+          .register('x'),
+      ),
+    ).toBe('a*');
   });
 
   it('leave every list when another instance takes over their tag', () => {
@@ -199,6 +226,10 @@ describe('an instance that did not expire under its marker', () => {
     expect(new Reader('abc').remove('abc').guarded()).toBe('');
   });
 
+  it('is not guarded if its marker came and went before its own events arrived', () => {
+    expect(new Reader().mark('a').record('a', undefined).registerUnmarked('a').expire('a').guarded()).toBe('');
+  });
+
   it('does not inherit the marker of an earlier registration', () => {
     expect(new Reader('a').registerUnmarked('a', { lease: 'x' }).expire('a').list()).toBe('');
   });
@@ -231,16 +262,53 @@ describe('after a restore or rebuild', () => {
     expect(new Reader('ab').rebuild('ab').list()).toBe('a* b*');
   });
 
-  it("an agent's tombstone or a later `forget` releases them", () => {
-    const reader = new Reader('ab')
-      .record('', '2026-01-01')
-      .rebuild('ab')
-      .record('a', writeMarker({ leases: {} }));
+  it('a marker that turns out to be deleted, or a later `forget`, releases them', () => {
+    const reader = new Reader('ab').record('', '2026-01-01').rebuild('ab');
+    reader.state.retract(reader.lost[0]!);
     expect([reader.record('', '2026-01-01').list(), reader.record('', '2026-01-02').list()]).toEqual(['b*', '']);
   });
 
+  it('a marker that has been written again cannot be retracted as lost', () => {
+    const reader = new Reader('a').rebuild('a').mark('a');
+    reader.state.retract(reader.lost[0]!);
+    expect(reader.wait(0).list()).toBe('a*');
+  });
+
+  it('a `forget` from the backup releases nothing', () => {
+    const reader = new Reader().record('', '2026-01-02').record('', undefined).register('a');
+    expect(reader.rebuild('a').record('', '2026-01-01').list()).toBe('a*');
+  });
+
+  it("a marker counts as deleted only if its writer's record is from the same period", () => {
+    const covers = (sinceMs: number, writtenMs: number) =>
+      coversMarker({ sinceMs, writtenMs }, { writer: 'a', writtenMs: 50 });
+    expect([covers(0, 49), covers(0, 50), covers(0, 90), covers(60, 90)]).toEqual([false, true, true, false]);
+  });
+
+  it('a failure from the backup counts as an expiry, until the hold ends', () => {
+    const reader = new Reader('a').delete('/services/', 'a').put('/catalog/', 'a', { state: 'failing', isReset: true });
+    const states = () =>
+      reader.state
+        .lists('web')[0]!
+        .select()
+        .map(({ state }) => state);
+    expect([reader.list(), states()]).toEqual(['a*', ['up']]);
+    expect([reader.probe('a', 'refused').list(), states()]).toEqual(['a', ['failing']]);
+  });
+
+  it('an older revision of a key shows a restore that the mirror has missed', () => {
+    const reader = Object.assign(new Reader('a').delete('/services/', 'a'), { revision: 0 });
+    expect(reader.put('/catalog/', 'a', { state: 'failing' }).list()).toBe('a*');
+  });
+
+  it('an unknown instance can be held once its marker is newer than all from before', () => {
+    const reader = new Reader('a').wait(RESET_WINDOW_MS).remove('a').wait(RESET_WINDOW_MS);
+    reader.register('y', { isReset: true, writtenMs: 1 }).register('z', { isReset: true });
+    expect(reader.expire('yz').list()).toBe('z*');
+  });
+
   it('old instances displace nothing, and are not held when they expire', () => {
-    const reader = new Reader('a').rebuild('a').register('z', { isReset: true });
+    const reader = new Reader('a').rebuild('a').register('z', { isReset: true, writtenMs: 0 });
     expect([reader.list(), reader.wait(15_000).expire('z').list()]).toEqual(['a* z', 'a*']);
   });
 });
@@ -274,12 +342,11 @@ describe('a saved catalog', () => {
 
   it('resumes holds with their age and the size of the list', () => {
     const next = restart(new Reader('abc').expire('abc').wait(HOLD_MS_MAX - 10));
-    for (const id of 'abc')
-      next.state.setRecord(
-        MARKERS_PREFIX,
-        `${MARKERS_PREFIX}web/${id}`,
-        writeMarker({ leases: { '/services/': id, '/catalog/': id } }),
-      );
+    for (const id of 'abc') {
+      const leases = { '/services/': id, '/catalog/': id };
+      const marker = writeMarker({ leases, writer: id, writtenMs: 1 });
+      next.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, marker);
+    }
     expect([next.register('x').list(), next.wait(10).list()]).toEqual(['a* b* x', 'x']);
   });
 

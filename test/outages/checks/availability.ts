@@ -23,6 +23,11 @@ export class Availability {
     this.#protected.clear();
   }
 
+  /** Exception: an instance that only a restore has brought back is not held. */
+  forgetLost(): void {
+    for (const [truth, { lostMs }] of this.#protected) if (lostMs !== undefined) this.#protected.delete(truth);
+  }
+
   check(view: View): void {
     for (const truth of view.instances) this.#track(view, truth);
     const { reader, ports = [] } = view;
@@ -45,6 +50,8 @@ export class Availability {
       }
     }
     const text = () => `${describeView(view)}, although ${lost.join(', ')} are running and reachable`;
+    // Exception: the expiry of an instance whose marker was deleted looks like a removal.
+    if (view.instances.some(({ hasMarker }) => !hasMarker)) hasNewLoss = false;
     check(!hasNewLoss || ports.length > 0, 'availability', text);
     // Exception: a minority that has expired stays removed when the rest are later removed for good reasons.
     this.#mostLost.update(lost.length > ports.length && (hasNewLoss || this.#mostLost.ms >= 0));

@@ -15,11 +15,13 @@ export const PROBE_MS = 10_000;
 export const MOMENT_MS = 3_000;
 /** Expiries this close together count as one. The design says one minute. */
 export const WINDOW_MS = 58_000;
-/** An agent does not watch its markers, and restores deleted ones at its next periodic comparison. */
-export const MARKER_REPAIR_MS = 31_000;
 /** A usable instance is listed. Flap damping takes up to 30 s of this. */
 export const READMISSION_MS = 35_000;
 /** A reader that cannot use the store reports that it is stale. */
 export const STALE_MS = 13_000;
 /** A restarted reader has a list, from the store or from its disk. */
 export const START_MS = 10_000;
+/** `resolve` drops an instance without a marker. */
+export const GUARD_MS = 60_000;
+/** The renderer drops a leased key that a restore or rebuild has lost. */
+export const RETENTION_MS = 30_000;

@@ -74,6 +74,7 @@ export class Checker {
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   noteRollback(backupMs: number | undefined): void {
     for (const truth of this.truths) truth.rollBack(backupMs);
+    if (backupMs !== undefined) for (const { availability } of this.#lists) availability.forgetLost();
     this.#leasedKeys.noteRollback();
   }
 

@@ -3,7 +3,7 @@ import { check } from '../../sim/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { LEADER_PORT_MIN, LEASED_KEYS } from '../system/leader.ts';
 import type { Store } from '../system/store.ts';
-import { READER_MS, RECONNECT_MS } from './bounds.ts';
+import { READER_MS, RECONNECT_MS, RETENTION_MS } from './bounds.ts';
 import { describeView, type View } from './view.ts';
 
 export class LeasedKeys {
@@ -27,8 +27,9 @@ export class LeasedKeys {
     if (view.reader.name === 'resolve' || view.connectedMs < RECONNECT_MS) return;
     for (const port of view.ports ?? []) {
       const storedMs = this.#storedMs.get(`${view.name}:${port}`) ?? 0;
-      // Exception: the renderer retains all unmarked keys that a restore or rebuild has lost (confd/keys/retained-keys.ts).
-      if (view.reader.name === 'renderer' && storedMs <= this.#rollbackMs) continue;
+      // Exception: after a restore or rebuild, the renderer gives the owners of all keys some time to return.
+      const isLost = view.reader.name === 'renderer' && storedMs <= this.#rollbackMs;
+      if (isLost && Math.min(view.connectedMs, nowMs() - this.#rollbackMs) < RECONNECT_MS + RETENTION_MS) continue;
       check(
         port < LEADER_PORT_MIN || nowMs() - storedMs <= READER_MS,
         'leased-keys',

@@ -4,7 +4,7 @@ import type { Fleet } from '../system/fleet.ts';
 import type { Host } from '../system/host.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Reader } from '../system/reader.ts';
-import { AGENT_MS, EXPIRY_MS, MARKER_REPAIR_MS, PROBE_MS, READER_MS, RECONNECT_MS } from './bounds.ts';
+import { AGENT_MS, EXPIRY_MS, PROBE_MS, READER_MS, RECONNECT_MS } from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
 
 const CAUSES = {
@@ -38,10 +38,17 @@ export class InstanceTruth {
   readonly connected = new Stopwatch();
   /** False from the deletion of its marker until its agent has had the time to restore it. */
   hasMarker = true;
+  /** The periods in which it had no marker. */
+  readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
+  /** When a restore last brought it back without a marker, or it lost the marker before readers had seen it. */
+  restoredUnmarkedMs = Number.NEGATIVE_INFINITY;
   /** The store is serving, but receives no renewals. */
   readonly #silent = new Stopwatch();
   /** The agent is running or stopping, and can use the store. */
   readonly #audible = new Stopwatch();
+  readonly #serving = new Stopwatch();
+  /** When the backup from which the store last started was taken. */
+  #backupMs = Number.POSITIVE_INFINITY;
 
   constructor(instance: Instance, host: Host) {
     this.instance = instance;
@@ -54,9 +61,11 @@ export class InstanceTruth {
     const isAudible = hasStore && (host.agent === 'running' || host.agent === 'stopping');
     const couldTell = hasStore && this.#audible.ms >= RECONNECT_MS;
     this.connected.update(hasStore && host.agent === 'running');
-    this.hasMarker ||= this.connected.ms >= MARKER_REPAIR_MS;
+    this.hasMarker ||= this.connected.ms >= RECONNECT_MS;
+    if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
     this.#silent.update(fleet.store.isServing && !isAudible);
     this.#audible.update(isAudible);
+    if (this.#serving.update(fleet.store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
     if (isAudible && this.removals.has('forgotten')) instance.isForgotten = false;
     for (const cause of Object.keys(CAUSES) as Removal['cause'][]) {
       if (!CAUSES[cause](instance, host)) {
@@ -72,12 +81,21 @@ export class InstanceTruth {
 
   deleteMarker(): void {
     this.hasMarker = false;
+    if (this.#backupMs < nowMs()) this.restoredUnmarkedMs = nowMs();
+    this.#unmarked.push({ sinceMs: nowMs(), untilMs: nowMs() });
     // An agent that is repairing its keys may have removals on their way.
     this.connected.update(false);
+    const forgotten = this.removals.get('forgotten');
+    if (forgotten !== undefined) Object.assign(forgotten, { dueMs: undefined, isErased: true });
   }
 
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   rollBack(backupMs: number | undefined): void {
+    if (this.#backupMs < nowMs()) this.restoredUnmarkedMs = nowMs();
+    this.#backupMs = backupMs ?? Number.POSITIVE_INFINITY;
+    if (this.#unmarked.some(({ sinceMs, untilMs }) => sinceMs <= this.#backupMs && this.#backupMs <= untilMs)) {
+      this.restoredUnmarkedMs = nowMs();
+    }
     for (const removal of this.removals.values()) {
       if (backupMs !== undefined && removal.dueMs !== undefined && removal.dueMs <= backupMs) continue;
       removal.dueMs = undefined;
@@ -92,6 +110,11 @@ export class InstanceTruth {
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
     // Exception: an agent that stops while it is cut off cannot tell anyone.
     if (cause === 'stopped') return couldTell && this.host.agent === 'stopped' && !isErased ? dueMs : undefined;
+    // Exception: a restore brings back the keys of an agent's previous run, which stay until their lease expires.
+    if (this.host.startedMs > this.#backupMs) return undefined;
+    // Exception: so does a restart of the store, which renews all leases.
+    const isOfPreviousRun = [...this.removals.values()].some((each) => each.sinceMs < this.host.startedMs);
+    if (isOfPreviousRun && this.#serving.ms < EXPIRY_MS) return undefined;
     if (this.connected.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_MS) return dueMs;
     // Exception: only the agent knows of a failed check or a deregistration.
     if (this.#silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;

@@ -8,7 +8,7 @@ import type { Service } from '../../../registrator/service.ts';
 import type { Sink, Source } from '../../../registrator/source.ts';
 import { defaultLayouts } from '../../../registrator/write/layouts.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
-import { Process } from '../platform/scheduler.ts';
+import { nowMs, Process } from '../platform/scheduler.ts';
 import type { Instance } from './instance.ts';
 import { ENDPOINTS } from './store.ts';
 
@@ -21,6 +21,7 @@ export class Host {
   readonly instances: Instance[] = [];
   /** `restarting`: stopped with the policy `restart`. */
   agent: 'running' | 'killed' | 'restarting' | 'stopping' | 'stopped' = 'killed';
+  startedMs = 0;
   readonly #log: Logger;
   #process: Process | undefined;
   #sink: Sink | undefined;
@@ -33,6 +34,7 @@ export class Host {
   }
 
   async startAgent(): Promise<void> {
+    this.startedMs = nowMs();
     this.#process = new Process(this.ip);
     await this.#process.call(() => this.#run());
     this.agent = 'running';
