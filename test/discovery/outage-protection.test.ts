@@ -58,7 +58,7 @@ describe.each([
     return { port: (server.address() as AddressInfo).port, close: () => server.close() };
   }
 
-  async function addHost(id: string, port: number, attrs = {}, service = name) {
+  async function addHost(id: string, port: number, attrs = {}, service = name, tags: string[] = []) {
     const relay = await startRelay(store.endpoint);
     const own = new Client({ endpoints: [relay.endpoint] });
     const instance = {
@@ -68,7 +68,7 @@ describe.each([
       port,
       protocol: 'tcp',
       state: 'up',
-      tags: [],
+      tags,
       attrs,
       origin: 'test',
     } as const;
@@ -163,6 +163,17 @@ describe.each([
     await readers.reach('a*');
     await addHost('x', servers[0]!.port, {}, `${name}-other`);
     await readers.reach('');
+  });
+
+  it('releases an old primary when another instance takes its tag', async () => {
+    const { readers } = await startSite('');
+    const primary = await addHost('a', (await listen()).port, {}, name, ['primary']);
+    await readers.reach('a');
+    await primary.agent.flush(30_000);
+    primary.relay.cut();
+    await readers.reach('a*');
+    await addHost('b', (await listen()).port, {}, name, ['primary']);
+    await readers.reach('b');
   });
 
   it.each(['release', 'keep'] as const)(

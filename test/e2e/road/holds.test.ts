@@ -1,0 +1,177 @@
+/** Outage protection through the programs and their flags. Ports stay open unless a test closes them. */
+import { execFile } from 'node:child_process';
+import { Resolver } from 'node:dns/promises';
+import { once } from 'node:events';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { AlarmAction, AlarmType } from '../../../core/wire/messages.ts';
+import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
+import { freePort } from '../../support/ports.ts';
+import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
+import { buildRelease, hasRelease } from '../cluster/releases.ts';
+import { Actor } from './stage.ts';
+
+const LAST_RELEASE = '799d9692';
+const cleanups: (() => unknown)[] = [];
+let store: RunningRoster;
+let client: Client;
+let folder: string;
+let count = 0;
+
+beforeEach(async () => {
+  [store, folder] = await Promise.all([
+    startRoster(['--quota-manual-disarm']),
+    mkdtemp(join(tmpdir(), 'roster-holds-')),
+  ]);
+  client = new Client({ endpoints: [store.endpoint] });
+});
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+  client.close();
+  await store.stop();
+  await rm(folder, { recursive: true, force: true });
+});
+
+const ctl = (...args: string[]) =>
+  promisify(execFile)(process.execPath, [rosterctlMain, '--endpoints', store.endpoint, ...args]);
+const countKeys = async (prefix: string) => (await client.getPrefix(prefix)).kvs.length;
+
+async function save(path: string, text: string) {
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(path, text);
+}
+
+function run(main: string, program: string, flags: string[]) {
+  const actor = new Actor(process.execPath, [main, program, '--endpoints', store.endpoint, ...flags]);
+  cleanups.push(() => actor.end('SIGKILL'));
+  return actor;
+}
+
+/** An agent with one instance of the service `name`. */
+async function startHost(name: string, flags: string[] = [], main = rosterMain) {
+  const server = createServer((socket) => socket.on('error', () => {}).end()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  cleanups.push(() => server.close());
+  const services = join(folder, `services${++count}`);
+  const { port } = server.address() as AddressInfo;
+  await save(join(services, 'a.toml'), `[[service]]\nname = "${name}"\nid = "a"\nport = ${port}\n`);
+  const identity = ['--hostname', `host${count}`, '--ip', '127.0.0.1', '--allow-loopback', '--ttl', '3'];
+  const agent = run(main, 'registrator', [...identity, '--no-docker', '--files', services, ...flags]);
+  return { agent, server, file: join(services, 'a.toml') };
+}
+
+/** `list` returns the services that have an instance. */
+async function startRenderer(flags: string[] = [], setting = '', main = rosterMain) {
+  const confDir = join(folder, `confd${++count}`);
+  const dest = join(confDir, 'list');
+  await save(join(confDir, 'templates', 'list.tmpl'), '{{range lsdir "/services"}}{{.}} {{end}}');
+  const resource = `[template]\nsrc = "list.tmpl"\ndest = "${dest}"\nkeys = ["/services"]\n${setting}\n`;
+  await save(join(confDir, 'conf.d', 'list.toml'), resource);
+  const actor = run(main, 'confd', ['--confdir', confDir, '--watch', ...flags]);
+  return { actor, list: async () => (await readFile(dest, 'utf8').catch(() => 'no file')).trim() };
+}
+
+async function startDns(flags: string[] = [], main = rosterMain) {
+  const address = `127.0.0.1:${await freePort()}`;
+  const identity = ['--hostname', `dns${++count}`, '--ip', '127.0.0.1', '--no-docker'];
+  const actor = run(main, 'registrator', [...identity, '--dns-listen', address, ...flags]);
+  const resolver = new Resolver({ timeout: 3_000, tries: 1 });
+  resolver.setServers([address]);
+  const has = (name: string) =>
+    resolver.resolveSrv(`${name}.service.roster`).then(
+      () => true,
+      ({ code }) => (code === 'ENOTFOUND' || code === 'ENODATA' ? false : code),
+    );
+  return { actor, has };
+}
+
+it('holds by default, but not with `--max-hold 0`, `hold = false` or `--once`', async () => {
+  const [usual, limited, optedOut] = await Promise.all([
+    startRenderer(),
+    startRenderer(['--max-hold', '0']),
+    startRenderer([], 'hold = false'),
+  ]);
+  const lists = () => Promise.all([usual, limited, optedOut].map(({ list }) => list()));
+  const { agent } = await startHost('web');
+  await expect.poll(lists).toEqual(['web', 'web', 'web']);
+  const job = await startHost('job', ['--once']);
+  await expect.poll(usual.list).toBe('job web');
+  expect([await job.agent.gone, await countKeys(MARKERS_PREFIX)]).toEqual([0, 1]);
+  await agent.end('SIGKILL');
+  await expect.poll(lists).toEqual(['web', '', '']);
+});
+
+it('probes before the first DNS answer, unless `--no-hold-probes` is set', async () => {
+  const [probing, unprobing] = await Promise.all([startDns(), startDns(['--no-hold-probes'])]);
+  const { agent, server } = await startHost('web');
+  await expect.poll(() => Promise.all([probing.has('other'), unprobing.has('web')])).toEqual([false, true]);
+  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
+  server.close();
+  await agent.end('SIGKILL');
+  await Promise.all([probing, unprobing].map(({ actor }) => actor.says('expired together')));
+  expect([await probing.has('web'), await unprobing.has('web')]).toEqual([false, true]);
+});
+
+it('does not hold an instance that was removed while the store was full', async () => {
+  const renderer = await startRenderer();
+  const { file } = await startHost('web');
+  await expect.poll(async () => [await renderer.list(), await countKeys(MARKERS_PREFIX)]).toEqual(['web', 1]);
+  const { header } = await client.put('/other', '');
+  await client.call(rpcs.alarm, {
+    action: AlarmAction.values.ACTIVATE,
+    alarm: AlarmType.values.NOSPACE,
+    memberID: header!.member_id,
+  });
+  await expect(client.put('/other', '')).rejects.toMatchObject({ code: 'NoSpace' });
+  await rm(file);
+  await expect.poll(renderer.list).toBe('');
+});
+
+it('keeps working without holds if the users have only the permissions of 0.2.0', async () => {
+  await ctl('role', 'add', 'old');
+  await ctl('role', 'grant-permission', 'old', 'readwrite', '/services', '--prefix');
+  for (const user of ['root', 'old']) {
+    await ctl('user', 'add', `${user}:secret`);
+    if (user === 'root') await ctl('role', 'add', 'root');
+    await ctl('user', 'grant-role', user, user);
+  }
+  await ctl('auth', 'enable');
+  const login = ['--user', 'old:secret'];
+  const [renderer, dns, { agent }] = await Promise.all([
+    startRenderer(['--username', 'old', '--password', 'secret']),
+    startDns(login),
+    startHost('web', login),
+  ]);
+  const outputs = () => Promise.all([renderer.list(), dns.has('web')]);
+  await expect.poll(outputs).toEqual(['web', true]);
+  await Promise.all([renderer.actor, dns.actor, agent].map((actor) => actor.says('/_roster/holds/')));
+  await agent.end('SIGKILL');
+  await expect.poll(outputs).toEqual(['', false]);
+});
+
+it.skipIf(!hasRelease(LAST_RELEASE))('works with the agents and readers of 0.2.0, which hold nothing', async () => {
+  const old = buildRelease(LAST_RELEASE);
+  cleanups.push(old.remove);
+  const readers = await Promise.all(
+    [rosterMain, old.main].map((main) => Promise.all([startRenderer([], '', main), startDns([], main)])),
+  );
+  const outputs = () =>
+    Promise.all(readers.map(([{ list }, { has }]) => Promise.all([list(), has('new'), has('old')])));
+  const hosts = await Promise.all([startHost('new'), startHost('old', [], old.main)]);
+  await expect.poll(outputs).toEqual([
+    ['new old', true, true],
+    ['new old', true, true],
+  ]);
+  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
+  await Promise.all(hosts.map(({ agent }) => agent.end('SIGKILL')));
+  await expect.poll(outputs).toEqual([
+    ['new', true, false],
+    ['', false, false],
+  ]);
+});
