@@ -37,7 +37,7 @@ async function registerMarked(instances: Record<string, object>): Promise<() => 
     const hex = lease.toString(16);
     await shop.client.put(
       `${MARKERS_PREFIX}web/${id}`,
-      writeMarker({ leases: { '/services/': hex, '/catalog/': hex } }),
+      writeMarker({ leases: { '/services/': hex, '/catalog/': hex }, writer: 'a', writtenMs: 1 }),
     );
     const address = { ip: `10.0.1.${leases.length}`, port: port + 1 };
     await shop.client.put(`/catalog/web/${id}`, document({ ...address, ...fields }), { lease });

@@ -118,7 +118,9 @@ it('reports an unreachable node first, with the services that lost instances', (
 });
 
 it('does not take instances for expired while their keys are being read, or cannot be', () => {
-  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' } } });
+  store(markers, {
+    '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' }, writer: 'h2', writtenMs: 1 },
+  });
   expect(problems.value).toMatchObject([{ title: 'geo has no healthy instances' }]);
   for (const state of ['reading', 'failed']) {
     registered.state.value = state;
@@ -127,14 +129,18 @@ it('does not take instances for expired while their keys are being read, or cann
 });
 
 it('ignores the marker of an instance that is registered under another prefix', () => {
-  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/staging/': '7' } } });
+  store(markers, {
+    '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/staging/': '7' }, writer: 'h2', writtenMs: 1 },
+  });
   expect(services.value).toEqual([]);
 });
 
 it('reports a held service and a stale reader', () => {
   const holds = [{ service: 'geo', instances: ['h2:geo:80'], since: SINCE }];
   const stale = [{ reader: 'keys', cause: 'permission denied' }];
-  store(markers, { '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' } } });
+  store(markers, {
+    '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' }, writer: 'h2', writtenMs: 1 },
+  });
   store(nodeRecords, {
     '/_roster/nodes/lb-1/renderer': { role: 'renderer', version: '0.3.0', holds, stale },
     '/_roster/nodes/lb-1/renderer/alive': '',

@@ -22,7 +22,7 @@ function fleetOf(...groups: Keys[]) {
 const summaries = (...groups: Keys[]) =>
   fleetOf(...groups).services.map((one) => `${one.name} ${one.healthy}/${one.total} ${summarizeService(one)}`);
 const marker = (path: string, leases: object = { '/services/': '1' }): Keys => ({
-  [`/_roster/holds/instances/${path}`]: JSON.stringify({ leases }),
+  [`/_roster/holds/instances/${path}`]: JSON.stringify({ leases, writer: 'a', writtenMs: 1 }),
 });
 
 describe('services', () => {
