@@ -287,7 +287,7 @@ export class CatalogReader {
       this.#announced.add(service);
       log.warn(
         { service, instances },
-        'most instances of a service expired together; holding those that are reachable',
+        'most instances of a service, tag or zone expired together; holding those that are reachable',
       );
     }
   }

@@ -8,7 +8,7 @@ import { MARKERS_PREFIX } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { readInstance } from '../services/layout.ts';
 import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from './hold-records.ts';
-import { type HoldPolicy, InstanceList, type MissingInstance } from './instance-list.ts';
+import { type HoldPolicy, InstanceList, isHeld, type MissingInstance } from './instance-list.ts';
 import { MarkerHorizon } from './marker-horizon.ts';
 import {
   type CatalogInstance,
@@ -257,7 +257,7 @@ export class CatalogState {
     for (const tracked of dirty) {
       const { absence, published } = tracked;
       const isKept = isMember(tracked);
-      const isListed = isKept && (absence === undefined || (absence.phase === 'held' && absence.isListed));
+      const isListed = isKept && (absence === undefined || (isHeld(absence) && absence.isListed));
       tracked.published = isListed ? tracked.view : undefined;
       if (tracked.published !== published) changes.push([published, tracked.published]);
       if (!isKept) this.#unindex(tracked.instance, tracked);

@@ -1,6 +1,7 @@
 /** The instances of one service, and the rules that decide which of the missing ones stay listed. */
 import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
+import { listGroups, Shortage } from './reserves.ts';
 import type { Absence, CatalogInstance, TrackedInstance } from './tracked-instance.ts';
 import { Vacancies } from './vacancies.ts';
 
@@ -31,6 +32,8 @@ export interface ListFacts {
 export type InstanceFilter = (instance: Instance) => boolean;
 export type MissingInstance = TrackedInstance & { absence: Absence };
 
+export const isHeld = ({ phase, isReserve }: Absence): boolean => phase === 'held' || isReserve === true;
+
 const ALL: InstanceFilter = () => true;
 
 export class InstanceList {
@@ -53,7 +56,7 @@ export class InstanceList {
     this.#policy = policy;
   }
 
-  /** Includes those that are hidden for now. The latest expiry comes first. */
+  /** Includes reserves, and those that are hidden for now. The latest expiry comes first. */
   get held(): readonly MissingInstance[] {
     return this.#held;
   }
@@ -68,18 +71,21 @@ export class InstanceList {
 
   selectHeld(filter = ALL): MissingInstance[] {
     if (this.#held.length === 0) return [];
-    const vacancies = new Vacancies([...this.before.values()].filter(filter), this.#serving().filter(filter));
-    return this.#held.filter(
-      ({ absence, instance }) => absence.isListed && filter(instance) && vacancies.fill(instance),
-    );
+    const serving = this.#serving().filter(filter);
+    const vacancies = new Vacancies([...this.before.values()].filter(filter), serving);
+    const listed = this.#held.filter(({ absence, instance }) => absence.isListed && filter(instance));
+    const held = listed.filter(({ absence, instance }) => !absence.isReserve && vacancies.fill(instance));
+    const reserves = listed.filter(({ absence }) => absence.isReserve);
+    const usable = [...serving, ...held.map(({ instance }) => instance)].filter(({ weight }) => weight > 0);
+    return reserves.length > usable.length ? [...held, ...reserves] : held;
   }
 
-  /** The held instances that are in the whole list, or in the list for one of their tags. */
+  /** The held instances that are in the whole list, or in the list for one of their tags or their zone. */
   listedHeld(): MissingInstance[] {
     const listed = new Set(this.selectHeld());
     const others = this.#held.filter((each) => each.absence.isListed && !listed.has(each));
-    for (const tag of new Set(others.flatMap(({ instance }) => instance.tags))) {
-      for (const each of this.selectHeld(({ tags }) => tags.includes(tag))) listed.add(each);
+    for (const group of new Set(others.flatMap(({ instance }) => listGroups(instance)))) {
+      for (const each of this.selectHeld((instance) => listGroups(instance).includes(group))) listed.add(each);
     }
     return [...listed];
   }
@@ -118,13 +124,18 @@ export class InstanceList {
     let hasAged = false;
     for (const each of missing) {
       if (nowMs < this.#keptUntilMs(each, facts)) continue;
-      this.release(each);
       hasAged ||= each.absence.phase === 'removed';
+      if (each.absence.isReserve) each.absence.phase = 'reserved';
+      if (nowMs >= this.#keptUntilMs(each, facts)) this.release(each);
     }
-    const expired = [...this.#missing].filter((each) => this.#isHoldable(each, facts, nowMs));
+    const holdable = [...this.#missing].filter((each) => this.#isHoldable(each, facts, nowMs));
+    const expired = holdable.filter(({ absence }) => absence.phase !== 'reserved');
+    const hasExpiry = expired.some(({ absence }) => absence.phase === 'new');
     if (expired.length === 0) this.before.clear();
     else this.#weigh(expired, arrived, { hasAged, hasLoss }, nowMs);
-    this.#held = this.#releaseDisplaced(expired.filter(({ absence }) => absence.phase === 'held')).sort(
+    const held = this.#releaseDisplaced(expired.filter(({ absence }) => absence.phase === 'held'));
+    const removed = holdable.filter(({ absence }) => absence.phase !== 'held');
+    this.#held = [...held, ...this.#selectReserves(removed, hasExpiry, nowMs)].sort(
       (a, b) => b.absence.sinceMs - a.absence.sinceMs || (a.instance.id < b.instance.id ? -1 : 1),
     );
     const guardEndMs = ({ absence }: MissingInstance): number => absence.sinceMs + this.#policy.guardMs;
@@ -152,11 +163,34 @@ export class InstanceList {
     if (fresh.length === 0 && !hasLoss) return;
     const isMajority = 2 * expired.length > this.before.size || expired.length > this.#serving().length;
     for (const each of isMajority ? expired : fresh) {
-      // An instance that has already left the list must prove that it is alive.
-      if (each.absence.phase === 'removed' && nowMs - each.absence.sinceMs >= SIMULTANEOUS_MS)
-        each.absence.isListed = !this.needsProbe(each);
+      if (isMajority) {
+        if (each.absence.phase === 'removed' && !each.absence.isReserve) this.#requireProbe(each, nowMs);
+        each.absence.isReserve = false;
+      }
       each.absence.phase = isMajority ? 'held' : 'removed';
     }
+  }
+
+  /** An instance that has already left the list must prove that it is alive. */
+  #requireProbe(tracked: MissingInstance, nowMs: number): void {
+    if (nowMs - tracked.absence.sinceMs >= SIMULTANEOUS_MS) tracked.absence.isListed = !this.needsProbe(tracked);
+  }
+
+  /** Only an expiry counts for a tag: otherwise draining a new primary would bring back the old one. */
+  #selectReserves(removed: readonly MissingInstance[], hasExpiry: boolean, nowMs: number): MissingInstance[] {
+    if (removed.length === 0) return [];
+    const shortage = new Shortage(
+      removed.map(({ instance }) => instance),
+      this.#serving(),
+    );
+    for (const each of removed) {
+      const { absence, instance } = each;
+      const isNeeded = shortage.needs(instance, hasExpiry || absence.isReserve === true);
+      if (isNeeded && !absence.isReserve) this.#requireProbe(each, nowMs);
+      if (!isNeeded && absence.isReserve) this.release(each);
+      absence.isReserve = isNeeded;
+    }
+    return removed.filter(({ absence }) => absence.isReserve);
   }
 
   /** Returns the others. */
@@ -178,13 +212,14 @@ export class InstanceList {
     const isSuperseded = tracked.supersededMs > absence.sinceMs - SUPERSEDED_MS;
     if (isRemoved || isSuperseded || !isUsable(instance) || tracked.unprovenUntilMs > 0) return 0;
     if (facts.isDrained(instance.id)) return 0;
-    if (absence.phase === 'held') return absence.sinceMs + this.#holdMs(tracked);
+    if (absence.phase === 'held' || absence.phase === 'reserved') return absence.sinceMs + this.#holdMs(tracked);
+    if (absence.isReserve) return absence.sinceMs + Math.min(EXPIRY_WINDOW_MS, this.#holdMs(tracked));
     return absence.sinceMs + Math.max(EXPIRY_WINDOW_MS, this.#isGuardable(tracked) ? this.#policy.guardMs : 0);
   }
 
   #isHoldable(tracked: MissingInstance, { isInformed }: ListFacts, nowMs: number): boolean {
     const { mark, absence } = tracked;
-    if (absence.phase === 'held') return true;
+    if (absence.phase === 'held' || absence.phase === 'reserved') return true;
     if (mark === undefined || !isInformed || nowMs >= absence.sinceMs + this.#holdMs(tracked)) return false;
     return !this.needsProbe(tracked) || isProbeable(tracked.instance);
   }

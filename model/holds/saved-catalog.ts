@@ -54,7 +54,12 @@ function saveInstance({
     id: instance.id,
     records,
     mark: mark && { ...mark },
-    absence: absence && { sinceMs: absence.sinceMs, phase: absence.phase, isListed: absence.isListed },
+    absence: absence && {
+      sinceMs: absence.sinceMs,
+      phase: absence.phase,
+      isListed: absence.isListed,
+      ...(absence.isReserve && { isReserve: true }),
+    },
     isUnproven: unprovenUntilMs > 0 || undefined,
   };
 }
@@ -123,4 +128,6 @@ const isMark = ({ leases, fixedMs = 0, writer, writtenMs, state, forgottenAt }: 
   isString(forgottenAt);
 
 const isAbsence = ({ sinceMs, phase, isListed }: Fields): boolean =>
-  typeof sinceMs === 'number' && isOneOf(phase, ['new', 'removed', 'held']) && typeof isListed === 'boolean';
+  typeof sinceMs === 'number' &&
+  isOneOf(phase, ['new', 'removed', 'reserved', 'held']) &&
+  typeof isListed === 'boolean';

@@ -44,8 +44,13 @@ export interface Mark extends MarkerOrigin {
 
 export interface Absence {
   readonly sinceMs: number;
-  /** `new` until the rule for mass expiry has been applied. */
-  phase: 'new' | 'removed' | 'held';
+  /**
+   * `new` until the rule for mass expiry has been applied. A `removed` instance becomes `reserved` if it is still needed
+   * for one of its tags when it no longer counts as a recent expiry.
+   */
+  phase: 'new' | 'removed' | 'reserved' | 'held';
+  /** It is one of a minority, but of the majority for one of its tags or its zone, and held in such lists only. */
+  isReserve?: boolean;
   /** Whether a held instance is handed out. */
   isListed: boolean;
   isProbed: boolean;

@@ -27,6 +27,7 @@ const names = (list: CatalogInstance[]) =>
 interface Details {
   name?: string;
   tags?: string[];
+  weight?: number;
   port?: number;
   lease?: string;
   state?: string;
@@ -50,9 +51,10 @@ class Reader {
   put(
     prefix: string,
     id: string,
-    { name = 'web', tags = [], port = portOf(id), lease = id, state, isReset }: Details = {},
+    { name = 'web', tags = [], weight, port = portOf(id), lease = id, state, isReset }: Details = {},
   ) {
-    const value = prefix === '/catalog/' ? JSON.stringify({ ip: '10.0.0.1', port, tags, state }) : `10.0.0.1:${port}`;
+    const value =
+      prefix === '/catalog/' ? JSON.stringify({ ip: '10.0.0.1', port, tags, state, weight }) : `10.0.0.1:${port}`;
     const revision = ++this.revision;
     const record = readRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
     this.state.put(record as Registration, this.now, isReset);
@@ -218,6 +220,39 @@ describe('expired instances', () => {
     const reader = new Reader('a');
     reader.state.records.deny({ prefix: MARKERS_PREFIX, name: ALL_SERVICES });
     expect(reader.expire('a').list()).toBe('');
+  });
+});
+
+describe('a minority of expired instances', () => {
+  const colored = () => new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'] });
+
+  it('is held for a tag of which it is the majority, and only there', () => {
+    const reader = colored().expire('a');
+    expect(reader.list('blue')).toBe('b');
+    expect(reader.wait(5_000).expire('b').list('blue')).toBe('b*');
+    expect([reader.probe('ab', 'open').wait(3_600_000).list('blue'), reader.list()]).toEqual(['a* b*', 'c d']);
+    expect(reader.probe('a', 'refused').wait(HOLD_MS_MAX).list('blue')).toBe('');
+  });
+
+  it('does not make a later expiry a majority if it is unreachable', () => {
+    expect(colored().register('e').expire('ab').probe('ab', 'timeout').wait(60_000).expire('c').list()).toBe('d e');
+  });
+
+  it('does not return after its tag has been taken over', () => {
+    const reader = new Reader('bc').register('a', { tags: ['primary'] }).expire('a');
+    expect(reader.list('primary')).toBe('a*');
+    expect(reader.register('x', { tags: ['primary'] }).list('primary')).toBe('x');
+    expect(reader.remove('x').probe('a', 'open').list('primary')).toBe('');
+  });
+
+  it('is held if the others have weight 0', () => {
+    expect(new Reader('a').register('b', { weight: 0 }).expire('a').list()).toBe('a* b');
+  });
+
+  it('returns after a probe if the others are removed within a minute', () => {
+    const reader = new Reader('ab').expire('a').wait(7_000).remove('b');
+    expect([reader.list(), reader.probe('a', 'open').wait(3_600_000).list()]).toEqual(['', 'a*']);
+    expect(reader.register('x').remove('x').list()).toBe('');
   });
 });
 
