@@ -28,6 +28,6 @@ export function createUsableFinder(registry: Pick<Registry, 'list'>, layouts: re
   return async (name, signal) => {
     const records = await Promise.all(roots.map((root) => list(root, name, signal)));
     const instances = mergeRecords(records.flat()).map(({ instance }) => instance);
-    return new Set(instances.filter(isUsable).map(({ id }) => id));
+    return instances.filter(isUsable);
   };
 }

@@ -1,9 +1,11 @@
 /**
  * Delays the readmission of flapping instances, because every change can reload the proxies of a whole fleet. Removals
- * are never delayed, and neither is the last instance of a service.
+ * are never delayed, and neither is the last instance of a service, tag or zone.
  */
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import { listGroups } from '../../model/holds/reserves.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import type { Service } from '../service.ts';
 
 /** Time for which an instance must stay healthy after its first, second, third... recent failure, in milliseconds. */
@@ -13,8 +15,11 @@ export const FLAP_DECAY_MS = 60_000;
 /** Interval at which a delay is checked against the store. */
 export const PEER_POLL_MS = 1_000;
 
-/** Resolves with the IDs of the usable instances of a service on all nodes; with none if they are unknown. Never rejects. */
-export type FindUsable = (name: string, signal: AbortSignal) => Promise<ReadonlySet<string>>;
+/** Resolves with the usable instances of a service on all nodes; with none if they are unknown. Never rejects. */
+export type FindUsable = (
+  name: string,
+  signal: AbortSignal,
+) => Promise<readonly Pick<Instance, 'id' | 'tags' | 'attrs' | 'weight'>[]>;
 
 interface Delay {
   readonly sinceMs: number;
@@ -106,7 +111,7 @@ export class FlapDamper {
     this.#onChange();
   }
 
-  /** Ends the delays of a service as soon as it has no other usable instance. */
+  /** Ends a delay as soon as the service, or one of the instance's tags or its zone, has no other usable instance. */
   async #poll(name: string): Promise<void> {
     const { signal } = this.#closing;
     const findDelayed = (): History[] =>
@@ -118,8 +123,11 @@ export class FlapDamper {
       const delayed = findDelayed();
       // The store may still list an instance whose removal is in flight.
       const ids = new Set(delayed.map(({ service }) => service.id));
-      if ([...usable].every((id) => ids.has(id))) {
-        for (const history of delayed) this.#readmit(history, 'no other healthy instance of the service is known');
+      const covered = new Set(usable.filter(({ id }) => !ids.has(id)).flatMap(listGroups));
+      for (const history of delayed) {
+        const groups = listGroups({ ...history.service, weight: 1 });
+        if (!groups.every((group) => covered.has(group)))
+          this.#readmit(history, 'no other healthy instance can replace it');
       }
       if (findDelayed().length > 0) await sleep(PEER_POLL_MS, signal);
     } while (!signal.aborted && findDelayed().length > 0);

@@ -22,7 +22,7 @@ const web: Service = {
 };
 const DELAY_MS_MAX = 30_000;
 
-function createInstance() {
+function createInstance(own: Partial<Service> = {}, peer = {}) {
   const log = recordingLog();
   const store = { usable: ['a', 'b'], lookups: 0 };
   let reported = web;
@@ -30,13 +30,13 @@ function createInstance() {
   const apply = (): void => {
     shown = damper.apply(new Map([['web/a', reported]])).get('web/a')!;
   };
-  const findUsable = async (): Promise<Set<string>> => {
+  const findUsable = async () => {
     store.lookups++;
-    return new Set(store.usable);
+    return store.usable.map((id) => ({ id, tags: [], attrs: {}, weight: 1, ...peer }));
   };
   const damper = new FlapDamper(findUsable, apply, log);
   const report = (state: Service['state']): void => {
-    reported = { ...web, state };
+    reported = { ...web, ...own, state };
     apply();
   };
   apply();
@@ -84,6 +84,19 @@ describe('flap damping', () => {
       failures: [{ check: 'flap damping', output: expect.stringContaining('passed for 2 s') }],
     });
     expect(instance.log.lines).toEqual(['warn instance is flapping; delaying its readmission']);
+    instance.close();
+  });
+
+  it.each([
+    [{ tags: ['blue'] }, { tags: ['blue'] }, 'failing'],
+    [{ tags: ['blue'] }, { tags: ['green'] }, 'up'],
+    [{ attrs: { zone: 'a' } }, { attrs: { zone: 'b' } }, 'up'],
+    [{}, { weight: 0 }, 'up'],
+  ])('leaves a flapping instance with %j next to one with %j %s', async (own, peer, expected) => {
+    const instance = createInstance(own, peer);
+    for (const state of ['failing', 'up', 'failing', 'up'] as const) instance.report(state);
+    await advanceTime(0);
+    expect(instance.shown().state).toBe(expected);
     instance.close();
   });
 
@@ -135,6 +148,6 @@ describe('the lookup of usable instances', () => {
       return found.map(([key, value]) => ({ key, value, lease: 1n, revision: 1 }));
     };
     const findUsable = createUsableFinder({ list }, layouts.map(parseLayout));
-    expect([...(await findUsable('web', new AbortController().signal))]).toEqual(expected);
+    expect((await findUsable('web', new AbortController().signal)).map(({ id }) => id)).toEqual(expected);
   });
 });
