@@ -5,6 +5,9 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { replaceFile } from '../state/replace-file.ts';
 
+/** Shares the directory with the registrations. */
+export const CATALOG_FILE = 'catalog.json';
+
 const saved = z.object({
   /** The form of the request: Roster's own, or Consul's. */
   form: z.string(),
@@ -35,7 +38,9 @@ export class StateFolder {
   /** Creates the folder if it is missing. Rejects if it cannot be used. */
   async load(): Promise<SavedFile[]> {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    const names = (await readdir(this.#folder)).filter((name) => name.endsWith('.json')).sort();
+    const names = (await readdir(this.#folder))
+      .filter((name) => name.endsWith('.json') && name !== CATALOG_FILE)
+      .sort();
     return Promise.all(
       names.map(async (name) => {
         const file = join(this.#folder, name);

@@ -1,4 +1,5 @@
 /** Opens the agent's servers: endpoints for operators, the API, and DNS. */
+
 import { join } from 'node:path';
 import { Hono } from 'hono';
 import type { Client } from '../../client/client.ts';
@@ -12,6 +13,7 @@ import type { ListenAddress, TcpAddress } from '../../lib/http/address.ts';
 import { type AgentOptions, ownAddress, type RunningAgent } from '../agent.ts';
 import { prometheusTargets } from '../api/prometheus.ts';
 import { serveApi } from '../api/serve.ts';
+import { CATALOG_FILE } from '../api/state-folder.ts';
 import { Catalog, type CatalogStore } from '../catalog/catalog.ts';
 import { Callers } from '../consul/access/callers.ts';
 import { guardRoutes } from '../consul/access/guard.ts';
@@ -187,6 +189,6 @@ function makeCatalog(
   const roots = ['json', 'address'].flatMap((kind) => layouts.find((layout) => layout.kind === kind) ?? []);
   if (roots.length === 0 || store === undefined) return undefined;
   const probe = holdProbes && (allowLinkLocalChecks ? probeAnyAddress : undefined);
-  const storage = stateDir === undefined ? undefined : catalogFile(join(stateDir, 'catalog.json'));
+  const storage = stateDir === undefined ? undefined : catalogFile(join(stateDir, CATALOG_FILE));
   return new Catalog(store, roots, log, { hold: { maxMs, probe, storage } });
 }

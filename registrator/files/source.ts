@@ -262,6 +262,12 @@ export class FileSource implements Source {
     this.#sink?.set(this.#group(name), file.services, faults.length === 0);
     for (const reason of faults)
       this.#log.error({ file: path, reason }, 'invalid service skipped; the other services in the file are registered');
+    for (const { name: service, id } of kept) {
+      this.#log.warn(
+        { file: path, name: service, id },
+        'keeping a previous registration until the file is valid again',
+      );
+    }
     this.#log.info({ file: path, services: file.services.length }, 'service file loaded');
   }
 }
