@@ -114,6 +114,8 @@ export interface AgentOptions {
   sweepUnleased?: boolean;
   /** Identifies the hold markers of this agent across restarts; default: `hostname`. */
   markerWriter?: string;
+  /** The services are meant to expire, so they get no hold markers. */
+  isTransient?: boolean;
   /** Called when a service went up, moved or went down, after the store has acknowledged the change. */
   onChange?: (change: ServiceChange) => void;
   /** Whether {@link RunningAgent.override} will be called. The first write waits for that, too. */
@@ -201,7 +203,11 @@ export async function startAgent(
       complete: () => known && state.complete,
       onChange: options.onChange,
       records: withRecords ? new Reports(options.hostname, () => state.services().values(), log) : undefined,
-      markers: markerClient && { client: markerClient, writer: options.markerWriter ?? options.hostname },
+      markers: markerClient && {
+        client: markerClient,
+        writer: options.markerWriter ?? options.hostname,
+        isTransient: options.isTransient,
+      },
     },
   );
   let counts: Record<string, number> | undefined;

@@ -20,6 +20,7 @@ import {
 } from '../../model/services/layout.ts';
 import type { CallOptions } from '../api.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
+import { ignoreRejection, releaseAddresses } from '../holds/marker-writer.ts';
 import { valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { OptionNames } from '../options/option-names.ts';
@@ -87,6 +88,7 @@ export class Registration extends KeptKeys {
   readonly #client: KeyCalls;
   readonly #marker: OwnMarker | undefined;
   #reads: KeptKey | undefined;
+  #hasClaimedAddress = false;
 
   constructor(client: KeyCalls, name: string, options: RegisterOptions) {
     checkRegister('register', options);
@@ -159,6 +161,11 @@ export class Registration extends KeptKeys {
   }
 
   protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
+    if (this.#marker === undefined && !this.#hasClaimedAddress) {
+      const instances = new Map([[`${this.name}/${this.id}`, this.#service()]]);
+      await releaseAddresses(this.#client, instances, options).catch(ignoreRejection);
+      this.#hasClaimedAddress = true;
+    }
     if (lease === undefined || this.#state !== 'up') return this.#marker?.publish(undefined, options);
     const leases = new Map(this.#layouts.map(([, prefix]) => [`${prefix}/`, lease]));
     await this.#marker?.publish({ ...this.#service(), leases }, options);

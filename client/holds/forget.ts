@@ -4,6 +4,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MARKER_TTL_SECONDS, MARKERS_PREFIX, readMarker } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
+import { hasCode } from '../presence/lease-writer.ts';
 import { textOf } from '../text/entry.ts';
 import { absent, del, unchanged } from '../txn.ts';
 
@@ -34,8 +35,12 @@ export async function forgetInstances(
   }
   if (id === undefined) {
     // For instances whose markers were lost in a restore or rebuild.
-    const { ID: lease } = await client.leaseGrant(MARKER_TTL_SECONDS, options);
-    await client.put(prefix, new Date().toISOString(), { ...options, lease });
+    try {
+      const { ID: lease } = await client.leaseGrant(MARKER_TTL_SECONDS, options);
+      await client.put(prefix, new Date().toISOString(), { ...options, lease });
+    } catch (error) {
+      if (!hasCode(error, 'NoSpace') || result.forgotten.length === 0) throw error;
+    }
   }
   return result;
 }

@@ -1,7 +1,9 @@
 /** Keeps the hold markers of one agent or program in the store. See model/services/hold-marker.ts. */
 
 import { isDeepStrictEqual } from 'node:util';
-import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import type { KeyValue, LeaseTimeToLiveResponse, RequestOp } from '../../core/wire/messages.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import {
   ADDRESSES_PREFIX,
@@ -30,6 +32,7 @@ const BATCH_OPS_MAX = 100;
 
 export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
   leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
+  leaseTimeToLive?(id: bigint, options?: CallOptions & { keys?: boolean }): Promise<LeaseTimeToLiveResponse>;
 };
 
 export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol' | 'attrs'> {
@@ -60,6 +63,8 @@ export class MarkerWriter {
   #recordRevision = 0;
   #isRecordDue = false;
   #isSweepDue = true;
+  /** The markers of previous runs and their leases, once a sweep is overdue. */
+  #inherited: Map<string, bigint> | undefined;
   #sinceMs = Date.now();
   #writtenMs = 0;
 
@@ -89,6 +94,21 @@ export class MarkerWriter {
     );
     this.#isRecordDue = true;
     for (const key of keys) this.#stored.delete(key);
+  }
+
+  /**
+   * Like {@link retract}, for the markers of previous runs. {@link publish} deletes those, but cannot while the store is
+   * full. `usable` must be complete.
+   */
+  async retractInherited(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
+    if (!this.#isSweepDue) return;
+    this.#inherited ??= await this.#listInherited(options);
+    const unusable = [...this.#inherited].filter(([key]) => !usable.has(key.slice(MARKERS_PREFIX.length)));
+    await this.#commit(
+      unusable.map(([key, lease]) => this.#ifOwn(key, del(key), lease)),
+      options,
+    );
+    for (const [key] of unusable) this.#inherited.delete(key);
   }
 
   /** Finds markers that others have deleted or changed, for {@link publish} to restore. */
@@ -126,6 +146,10 @@ export class MarkerWriter {
     try {
       await this.retract(new Set(), options);
       if (!(await this.publish(new Map(), true, options))) await this.publish(new Map(), true, options);
+    } catch (error) {
+      // A client that has been closed can still revoke its leases.
+      if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) await this.#lease?.revoke(options);
+      else throw error;
     } finally {
       this.close();
     }
@@ -207,6 +231,18 @@ export class MarkerWriter {
       });
     }
     this.#isSweepDue = false;
+    this.#inherited = undefined;
+  }
+
+  async #listInherited(options: CallOptions): Promise<Map<string, bigint>> {
+    const markers = new Map<string, bigint>();
+    for (const { lease } of await this.#listRecords(options)) {
+      if (lease === 0n || lease === this.#lease?.id) continue;
+      for (const key of (await this.#client.leaseTimeToLive?.(lease, { ...options, keys: true }))?.keys ?? []) {
+        if (key.startsWith(MARKERS_PREFIX)) markers.set(byteStringToUtf8(key), lease);
+      }
+    }
+    return markers;
   }
 
   async #listRecords(options: CallOptions): Promise<readonly KeyValue[]> {
@@ -221,8 +257,8 @@ export class MarkerWriter {
     return formatWriterPrefix(this.#writer) + id.toString(16);
   }
 
-  #ifOwn(key: string, operation: RequestOp): RequestOp {
-    return { request_txn: { compare: [hasLease(key, this.#lease?.id ?? 0n)], success: [operation], failure: [] } };
+  #ifOwn(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
+    return { request_txn: { compare: [hasLease(key, lease)], success: [operation], failure: [] } };
   }
 
   async #read(keys: readonly string[], options: CallOptions): Promise<(KeyValue | undefined)[]> {
@@ -244,6 +280,24 @@ export class MarkerWriter {
     }
     return revision;
   }
+}
+
+/** For instances without markers of their own: ends the holds of the previous users of their addresses. */
+export async function releaseAddresses(
+  client: Pick<MarkerClient, 'txn'>,
+  instances: ReadonlyMap<string, Pick<Instance, 'ip' | 'port' | 'protocol'>>,
+  options: CallOptions,
+): Promise<void> {
+  for (const instance of instances.values()) {
+    const record = pairAt(await client.txn({ success: [get(formatAddressKey(instance))] }, options), 0);
+    const keys = toMarkerKeys(record).filter((key) => !instances.has(key.slice(MARKERS_PREFIX.length)));
+    if (keys.length > 0) await client.txn({ success: keys.slice(0, BATCH_OPS_MAX).map((key) => del(key)) }, options);
+  }
+}
+
+/** Users need no permission for holds. */
+export function ignoreRejection(error: unknown): void {
+  if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
 }
 
 function toContents(instances: MarkedInstances): Map<string, Content> {

@@ -248,15 +248,15 @@ async function follow(
   const overridden = client !== undefined;
   const { registry } = store;
   const records = store.client !== undefined;
-  // Services registered with --once are meant to expire.
-  const markers = flags.once ? undefined : store.client;
+  const markers = store.client;
   // The state file belongs to the long-running agent, which may share the directory.
   const stateDir = flags.once ? undefined : flags.stateDir;
   const { hostname: node, ttlSeconds } = options;
-  const reporter =
-    markers && new NodeReporter(markers, { node, role: 'agent', identity: stateDir ?? '', ttlSeconds, log });
+  const reporter = flags.once
+    ? undefined
+    : markers && new NodeReporter(markers, { node, role: 'agent', identity: stateDir ?? '', ttlSeconds, log });
   const agent = await startAgent(
-    { ...options, sources, overridden, stateDir },
+    { ...options, sources, overridden, stateDir, isTransient: flags.once === true },
     { registry, records, markers, reporter, log },
   );
   const overrides = client && watchOverrides(client, agent, log);

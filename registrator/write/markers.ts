@@ -1,6 +1,12 @@
 /** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
 import type { CallOptions } from '../../client/api.ts';
-import { type MarkedInstance, type MarkerClient, MarkerWriter } from '../../client/holds/marker-writer.ts';
+import {
+  ignoreRejection,
+  type MarkedInstance,
+  type MarkerClient,
+  MarkerWriter,
+  releaseAddresses,
+} from '../../client/holds/marker-writer.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
@@ -17,6 +23,8 @@ export interface MarkerOptions {
   readonly client: MarkerClient;
   /** Stays the same across restarts. */
   readonly writer: string;
+  /** The instances are meant to expire, and only end the holds of their addresses. */
+  readonly isTransient?: boolean | undefined;
 }
 
 export interface MarkerEvents {
@@ -34,15 +42,19 @@ export class Markers {
   readonly #onRetry: () => void;
   /** After a rejection, only the periodic comparison tries to publish again. */
   #isRejected = false;
+  /** A complete pass has begun and has not published yet. */
+  #isOverdue = false;
+  readonly #transient: MarkerClient | undefined;
 
   constructor(
-    { client, writer }: MarkerOptions,
+    { client, writer, isTransient }: MarkerOptions,
     layouts: readonly Layout[],
     log: Logger,
     { onReset, onRetry }: MarkerEvents,
   ) {
     this.#writer = new MarkerWriter(client, writer, onReset);
     this.#prefixes = layouts.filter(({ kind }) => kind !== undefined).map(({ root }) => root);
+    this.#transient = isTransient ? client : undefined;
     this.#log = log;
     this.#onRetry = onRetry;
   }
@@ -52,8 +64,14 @@ export class Markers {
   }
 
   /** Runs before the instances are written. */
-  async retract(desired: Desired, stored: Stored, options: CallOptions): Promise<void> {
-    await this.#tolerate(() => this.#writer.retract(this.#findUsable(desired, stored), options));
+  async retract(desired: Desired, stored: Stored, isComplete: boolean, options: CallOptions): Promise<void> {
+    if (this.#transient !== undefined) return;
+    const usable = this.#findUsable(desired, stored);
+    await this.#tolerate(async () => {
+      await this.#writer.retract(usable, options);
+      if (isComplete && this.#isOverdue) await this.#writer.retractInherited(usable, options);
+    });
+    this.#isOverdue ||= isComplete;
   }
 
   async verify(options: CallOptions): Promise<void> {
@@ -68,13 +86,19 @@ export class Markers {
     options: CallOptions,
   ): Promise<void> {
     if (this.#isRejected && !isVerifying) return;
+    if (this.#transient !== undefined) {
+      await releaseAddresses(this.#transient, this.#findUsable(desired, stored), options).catch(ignoreRejection);
+      return;
+    }
     await this.#tolerate(async () => {
       if (!(await this.#writer.publish(this.#findUsable(desired, stored), isComplete, options))) this.#onRetry();
       this.#isRejected = false;
+      if (isComplete) this.#isOverdue = false;
     });
   }
 
   async release(options: CallOptions): Promise<void> {
+    if (this.#isOverdue) await this.#tolerate(() => this.#writer.retractInherited(new Set(), options));
     await this.#tolerate(() => this.#writer.release(options));
   }
 

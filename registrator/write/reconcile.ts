@@ -3,7 +3,9 @@
  * retries until it succeeds. Never changes a key on another agent's lease, except to claim a key that it wants for the
  * first time.
  */
+
 import type { CallOptions } from '../../client/api.ts';
+import { hasCode } from '../../client/presence/lease-writer.ts';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
@@ -262,7 +264,15 @@ export class Reconciler {
   async #pass(isVerifying: boolean): Promise<void> {
     const { signal } = this.#stopping;
     const { pairs } = this.#stored;
-    await this.#leases.refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal);
+    await this.#leases
+      .refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal)
+      .catch(async (error: unknown) => {
+        if (!hasCode(error, 'NoSpace')) throw error;
+        // A full store grants no lease, but must still learn which expired instances are not to be held.
+        const { isComplete, desired } = this.#readDesired();
+        await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
+        throw error;
+      });
     if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#listDue = true;
     let { isComplete, desired } = this.#readDesired();
     await this.#read(desired);
@@ -275,7 +285,7 @@ export class Reconciler {
       if ([...desired.keys()].some((key) => !known.has(key))) await this.#stored.verify(desired, this.#callOptions());
     }
     this.#stored.forgetForeign(desired);
-    await this.#markers?.retract(desired, pairs, this.#callOptions());
+    await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
     try {
       await this.#write(desired, isComplete);
     } finally {

@@ -165,6 +165,20 @@ describe.each([
     await readers.reach('');
   });
 
+  it('releases an instance when a program registers its address, and a program whose client closes', async () => {
+    const { servers, readers, cut } = await startSite('a');
+    cut();
+    await readers.reach('a*');
+    const app = connect([store.endpoint]);
+    cleanups.push(() => app.close());
+    await app.register(`${name}-other`, { address: '127.0.0.1', port: servers[0]!.port });
+    await readers.reach('');
+    await app.register(name, { id: 'p', hold: true, address: '127.0.0.1', port: (await listen()).port });
+    await readers.reach('p');
+    app.close();
+    await poll(() => readers.lists().slice(0, 2)).toEqual(['', '']);
+  });
+
   it('releases an old primary when another instance takes its tag', async () => {
     const { readers } = await startSite('');
     const primary = await addHost('a', (await listen()).port, {}, name, ['primary']);

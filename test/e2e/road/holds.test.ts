@@ -62,8 +62,8 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
   const { port } = server.address() as AddressInfo;
   await save(join(services, 'a.toml'), `[[service]]\nname = "${name}"\nid = "a"\nport = ${port}\n`);
   const identity = ['--hostname', `host${count}`, '--ip', '127.0.0.1', '--allow-loopback', '--ttl', '3'];
-  const agent = run(main, 'registrator', [...identity, '--no-docker', '--files', services, ...flags]);
-  return { agent, server, file: join(services, 'a.toml') };
+  const start = () => run(main, 'registrator', [...identity, '--no-docker', '--files', services, ...flags]);
+  return { agent: start(), start, server, file: join(services, 'a.toml') };
 }
 
 /** `list` returns the services that have an instance. */
@@ -118,20 +118,26 @@ it('probes before the first DNS answer, unless `--no-hold-probes` is set', async
   expect([await probing.has('web'), await unprobing.has('web')]).toEqual([false, true]);
 });
 
-it('does not hold an instance that was removed while the store was full', async () => {
-  const renderer = await startRenderer();
-  const { file } = await startHost('web');
-  await expect.poll(async () => [await renderer.list(), await countKeys(MARKERS_PREFIX)]).toEqual(['web', 1]);
-  const { header } = await client.put('/other', '');
-  await client.call(rpcs.alarm, {
-    action: AlarmAction.values.ACTIVATE,
-    alarm: AlarmType.values.NOSPACE,
-    memberID: header!.member_id,
-  });
-  await expect(client.put('/other', '')).rejects.toMatchObject({ code: 'NoSpace' });
-  await rm(file);
-  await expect.poll(renderer.list).toBe('');
-});
+it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
+  'does not hold an instance that was %s while the store was full',
+  async (how) => {
+    const renderer = await startRenderer();
+    const { agent, start, file } = await startHost('web');
+    await expect.poll(async () => [await renderer.list(), await countKeys(MARKERS_PREFIX)]).toEqual(['web', 1]);
+    const { header } = await client.put('/other', '');
+    await client.call(rpcs.alarm, {
+      action: AlarmAction.values.ACTIVATE,
+      alarm: AlarmType.values.NOSPACE,
+      memberID: header!.member_id,
+    });
+    await expect(client.put('/other', '')).rejects.toMatchObject({ code: 'NoSpace' });
+    if (how !== 'removed') await agent.end('SIGUSR2');
+    const current = how === 'removed' ? agent : start();
+    if (how !== 'removed') await current.says('database space exceeded');
+    await (how.startsWith('stopped') ? current.end('SIGTERM') : rm(file));
+    await expect.poll(renderer.list).toBe('');
+  },
+);
 
 it('keeps working without holds if the users have only the permissions of 0.2.0', async () => {
   await ctl('role', 'add', 'old');
