@@ -303,6 +303,8 @@ export function gatherServices(
       ? undefined
       : new AgentMemory(new StateFile(stateDir, log), ttlSeconds * 1_000, { state, guard });
   const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
+  // The application has usually been restarted meanwhile, so the last result may be about its predecessor.
+  state.onResume = (isResumed) => monitor.recheck(isResumed);
   const heartbeats = new Heartbeats();
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? anyAddress : guardedResolver() };
   const sources = makeSources(options, checks, log);

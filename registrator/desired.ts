@@ -32,6 +32,8 @@ export class DesiredState {
   #overrides: ReadonlyMap<string, Override> = new Map();
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
+  /** Called just before a drain or maintenance ends for the selected services. */
+  onResume: (isResumed: (service: Service) => boolean) => void = () => {};
 
   /** `onChange` is called after every update that can change {@link services}. */
   constructor(log: Logger, onChange: () => void, guard?: WithdrawalGuard, damper?: FlapDamper) {
@@ -65,6 +67,7 @@ export class DesiredState {
   /** Starts or ends the maintenance of a service. Returns false if the service does not exist. */
   maintain(service: string, on: boolean, reason = ''): boolean {
     if (!this.services().has(service)) return false;
+    if (!on && this.#maintained.has(service)) this.onResume((each) => fullName(each) === service);
     // The first reason stays, as in Consul.
     if (on) this.#maintained.set(service, this.#maintained.get(service) ?? reason);
     else this.#maintained.delete(service);
@@ -86,12 +89,18 @@ export class DesiredState {
 
   /** Sets the checks of the host, which count for all services, also for those that come later. */
   checkHost(checks: readonly HostCheck[]): void {
-    this.#host = new HostState(checks);
+    const host = new HostState(checks);
+    if (this.#host.isInMaintenance && !host.isInMaintenance) this.onResume(() => true);
+    this.#host = host;
     this.#onChange();
   }
 
   /** Sets the overrides by {@link fullName}. */
   override(overrides: ReadonlyMap<string, Override>): void {
+    this.onResume((service) => {
+      const name = fullName(service);
+      return this.#overrides.get(name)?.state !== undefined && overrides.get(name)?.state === undefined;
+    });
     this.#overrides = new Map(overrides);
     this.#onChange();
   }

@@ -24,6 +24,10 @@ export class HostState {
       .map(({ name, output }) => ({ check: `${name} (host)`, sinceMs, output }));
   }
 
+  get isInMaintenance(): boolean {
+    return this.#state === 'maintenance';
+  }
+
   apply(service: Service): Service {
     if (this.#checks.length === 0) return service;
     const known = this.#applied.get(service);

@@ -75,6 +75,15 @@ export class HealthMonitor {
     this.#set(name, group.reported, complete);
   }
 
+  /** The selected services are not `up` again before their checks have a new result. */
+  recheck(isSelected: (service: Service) => boolean): void {
+    for (const [name, group] of this.#groups) {
+      const checks = new Set(group.running.filter((_, at) => isSelected(group.services[at]!)).flat());
+      for (const check of checks) check.recheck();
+      if (checks.size > 0) this.#changed(name, checks);
+    }
+  }
+
   /** Resolves when every running check has had enough probes to pass. */
   async decided(): Promise<void> {
     const checks = [...this.#groups.values()].flatMap((group) => [...group.checks.values()]);
@@ -95,7 +104,7 @@ export class HealthMonitor {
     const onChange = (): void => {
       if (running.health === 'up') this.#log.info(fields, 'health check passed');
       else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
-      this.#changed(name, running);
+      this.#changed(name, new Set([running]));
     };
     const running = new RunningCheck(check, onChange, { saved, onNews: () => this.#memory?.noteHeartbeat() });
     void running.decided.then(() => {
@@ -108,11 +117,13 @@ export class HealthMonitor {
     return running;
   }
 
-  /** Reports the whole group again after a change of one check. Only the services of that check are looked into. */
-  #changed(name: string, check: RunningCheck): void {
+  /** Reports the whole group again after a change of some checks. Only their services are looked into. */
+  #changed(name: string, checks: ReadonlySet<RunningCheck>): void {
     const group = this.#groups.get(name)!;
     group.reported = group.reported.map((service, at) =>
-      group.running[at]!.includes(check) ? withHealth(group.services[at]!, group.running[at]!) : service,
+      group.running[at]!.some((check) => checks.has(check))
+        ? withHealth(group.services[at]!, group.running[at]!)
+        : service,
     );
     this.#memory?.noteChange();
     this.#set(name, group.reported, group.complete);

@@ -27,6 +27,10 @@ export class RunningCheck {
   #running = false;
   /** There was news since the current probe began, so its result may be outdated. */
   #again = false;
+  /** The current probe began before {@link recheck}, so its result does not count. */
+  #isOutdated = false;
+  /** No probe has passed since {@link recheck}. */
+  #isRechecking = false;
   readonly #closing = new AbortController();
   /** The probes after which {@link decided} resolves. */
   #probesNeeded: number;
@@ -46,9 +50,7 @@ export class RunningCheck {
     void this.#probe();
     this.#forget = check.probe.onNews?.(() => {
       onNews?.();
-      clearTimeout(this.#timer);
-      if (this.#running) this.#again = true;
-      else void this.#probe();
+      this.#probeSoon();
     });
   }
 
@@ -73,8 +75,16 @@ export class RunningCheck {
 
   save(): CheckState {
     // Otherwise an agent in a crash loop would renew a restored `up` forever.
-    const isPresumed = this.health === 'up' && this.#hasPassed && this.#probes === 0;
+    const isPresumed = this.isUnconfirmed || (this.health === 'up' && this.#hasPassed && this.#probes === 0);
     return { ...this.#check.probe.save?.(), health: isPresumed ? 'unconfirmed' : this.health, failure: this.#failure };
+  }
+
+  /** Probes at once. Until that result, an `up` is unconfirmed. */
+  recheck(): void {
+    if (this.health === 'up' && this.#hasPassed) this.#verdict.restore('unconfirmed');
+    this.#isOutdated = this.#running;
+    this.#isRechecking = true;
+    this.#probeSoon();
   }
 
   close(): void {
@@ -92,11 +102,18 @@ export class RunningCheck {
     if (this.health !== 'starting') this.#probesNeeded = 1;
   }
 
+  #probeSoon(): void {
+    clearTimeout(this.#timer);
+    if (this.#running) this.#again = true;
+    else void this.#probe();
+  }
+
   async #probe(): Promise<void> {
     const { probe, timeoutMs, intervalMs, graceMs } = this.#check;
     const startedMs = performance.now();
     this.#running = true;
     this.#again = false;
+    this.#isOutdated = false;
     let reason = '';
     try {
       await probe.run(timeoutMs, this.#closing.signal);
@@ -107,6 +124,8 @@ export class RunningCheck {
     if (reason === '') this.#hasPassed = true;
     this.#running = false;
     if (this.#closing.signal.aborted) return;
+    if (this.#isOutdated) return this.#probeSoon();
+    if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
     const counts = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
     if (counts && this.#verdict.count(reason === '')) {
@@ -119,7 +138,7 @@ export class RunningCheck {
       void this.#probe();
       return;
     }
-    const pauseMs = this.#hasPassed ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
+    const pauseMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
     const jitter = 1 - JITTER + 2 * JITTER * Math.random();
     this.#timer = setTimeout(() => void this.#probe(), Math.max(0, pauseMs * jitter - (performance.now() - startedMs)));
   }
