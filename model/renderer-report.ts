@@ -29,6 +29,8 @@ export interface AppliedList {
   /** The IDs of held instances, which the digests do not cover. */
   readonly held?: readonly string[] | undefined;
   readonly heldTruncated?: true | undefined;
+  /** The IDs of unhealthy or drained instances that `service` has returned on request. Limited like `held`. */
+  readonly unusable?: readonly string[] | undefined;
 }
 
 /** The value of one key, as JSON. Times are in ISO 8601. Fields that are undefined are left out. */
@@ -114,7 +116,7 @@ const TEXTS = [
 const isAppliedList = (value: unknown): boolean =>
   isObject(value) &&
   [value.address, value.json].every(isOptionalString) &&
-  isStringList(value.held === undefined ? [] : value.held);
+  [value.held, value.unusable].every((ids) => ids === undefined || isStringList(ids));
 
 /** Returns undefined if `text` is no such record. */
 export function readPublished(text: string): PublishedTemplate | undefined {

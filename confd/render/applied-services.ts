@@ -32,7 +32,8 @@ function combine(a: AppliedList | undefined, b: AppliedList): AppliedList {
     const [first, second] = [a[layout] ?? b[layout], b[layout] ?? a[layout]];
     return first === second ? first : '';
   });
-  return { address, json, held: [...new Set([...(a.held ?? []), ...(b.held ?? [])])] };
+  const merge = (field: 'held' | 'unusable'): string[] => [...new Set([...(a[field] ?? []), ...(b[field] ?? [])])];
+  return { address, json, held: merge('held'), unusable: merge('unusable') };
 }
 
 const unapplied = ({ address, json }: AppliedList): AppliedList => ({ address: address && '', json: json && '' });
@@ -66,13 +67,22 @@ export class AppliedServices {
   }
 
   /** The present instances of the services that a render has read, as keys or through `service` (`used`). */
-  capture(resource: TemplateResource, reads: Reads, used: ReadonlySet<string>): ServiceLists {
+  capture(
+    resource: TemplateResource,
+    reads: Reads,
+    used: ReadonlySet<string>,
+    unusable?: ReadonlyMap<string, ReadonlySet<string>>,
+  ): ServiceLists {
     const lists = new Map<string, AppliedList>();
     const add = (name: string, list: AppliedList): void =>
       void lists.set(name, combine(lists.get(name), resource.holds ? list : { ...list, held: undefined }));
     const catalog = this.#catalog;
-    for (const name of new Set([...used, ...(used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [])])) {
-      add(name, catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' });
+    // An empty service in the report means that the template asks for it by name.
+    const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
+    const hasInstances = (name: string): boolean => catalog!.recordsOf(name).length + catalog!.heldIds(name).length > 0;
+    for (const name of new Set([...used, ...others.filter(hasInstances)])) {
+      const list = catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' };
+      add(name, { ...list, unusable: [...(unusable?.get(name) ?? [])] });
     }
     for (const [layout, name] of this.#findKeyUses(resource, reads)) add(name, this.#fromTree(layout, name));
     return lists;
@@ -105,8 +115,8 @@ export class AppliedServices {
     );
     const names = [...new Set([...latest, ...all.keys()])].slice(0, PUBLISHED_SERVICES_MAX).sort();
     return {
-      services: Object.fromEntries(names.map((name) => [name, limitHeld(all.get(name) ?? otherServices ?? {})])),
-      otherServices: otherServices && limitHeld(otherServices),
+      services: Object.fromEntries(names.map((name) => [name, limitIds(all.get(name) ?? otherServices ?? {})])),
+      otherServices: otherServices && limitIds(otherServices),
       servicesTruncated: isTruncated || undefined,
     };
   }
@@ -117,8 +127,14 @@ export class AppliedServices {
       const roots = Object.values(DEFAULT_PREFIXES).filter((root) => inScope(directory, root));
       return [directory, ...roots.filter((root) => glob.match(`${root}/name/id`.slice(prefix.length)))];
     });
-    // The catalog's dependencies end with a slash.
-    const paths = [...reads.names, ...globs, ...[...reads.keys].filter((key) => !key.endsWith('/'))];
+    // The catalog's dependencies end with a slash, and a value directly under a layout's prefix is not a service.
+    const isPlainValue = (key: string): boolean =>
+      key.split('/').length === 3 && this.#tree.node(key)?.value !== undefined;
+    const paths = [
+      ...reads.names,
+      ...globs,
+      ...[...reads.keys].filter((key) => !key.endsWith('/') && !isPlainValue(key)),
+    ];
     const directories = new Map(
       paths.flatMap((path) => [locate(path)].flatMap((use) => (use ? [[use.join('/'), use] as const] : []))),
     );
@@ -175,7 +191,14 @@ export function withUnapplied(applied: ServiceLists | undefined, current: Servic
   return new Map([...[...current].map(([name, list]) => [name, unapplied(list)] as const), ...(applied ?? [])]);
 }
 
-function limitHeld({ address, json, held = [] }: AppliedList): AppliedList {
-  const named = held.length === 0 ? undefined : held.toSorted().slice(0, PUBLISHED_HELD_MAX);
-  return { address, json, held: named, heldTruncated: held.length > PUBLISHED_HELD_MAX || undefined };
+function limitIds({ address, json, held = [], unusable = [] }: AppliedList): AppliedList {
+  const limit = (ids: readonly string[]) =>
+    ids.length === 0 ? undefined : ids.toSorted().slice(0, PUBLISHED_HELD_MAX);
+  return {
+    address,
+    json,
+    held: limit(held),
+    heldTruncated: held.length > PUBLISHED_HELD_MAX || undefined,
+    unusable: limit(unusable),
+  };
 }

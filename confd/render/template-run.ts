@@ -115,7 +115,12 @@ export class TemplateRun {
   captureServices(): ServiceLists | undefined {
     if (this.#last === undefined) return undefined;
     if (this.hasSecretReads) return new Map();
-    return this.#settings.appliedServices?.capture(this.#resource, this.#last.reads, this.usedServices);
+    return this.#settings.appliedServices?.capture(
+      this.#resource,
+      this.#last.reads,
+      this.usedServices,
+      this.#last.services.unusable,
+    );
   }
 
   /** Everything that the last render has read, even if it failed. */

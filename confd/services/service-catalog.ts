@@ -17,6 +17,7 @@ import type { InstanceRecord } from '../../model/services/layout.ts';
 import { Activity } from '../keys/activity.ts';
 import { ChangePacer } from './change-pacer.ts';
 import { type FeedParts, formatDirectory, ServiceFeed } from './service-feed.ts';
+import { UntaggedWarning } from './untagged-warning.ts';
 
 /** Limit on the services that have watches of their own. */
 export const FOLLOWED_SERVICES_MAX = 10_000;
@@ -40,6 +41,7 @@ export class ServiceCatalog {
   readonly #reader: CatalogReader;
   readonly #parts: FeedParts;
   readonly #pacer: ChangePacer;
+  readonly #untagged: UntaggedWarning;
   readonly #activity = new Activity();
   readonly #requested = new Set<string>();
   readonly #feeds = new Map<string, ServiceFeed>();
@@ -69,6 +71,7 @@ export class ServiceCatalog {
     this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, guardMs, onChange });
     void this.#reader.demand();
     this.#pacer = new ChangePacer((names) => listener.onChange(names));
+    this.#untagged = new UntaggedWarning((name) => this.recordsOf(name), log);
     this.#parts = {
       client,
       tracker,
@@ -127,6 +130,11 @@ export class ServiceCatalog {
   /** Throws unless the `json` layout is readable. */
   expectDetails(name: string, problem: string): void {
     if (!this.hasDetails(name)) throw denied(formatDirectory('json', name), problem);
+  }
+
+  /** Called when a template filters the service by tag or attribute. */
+  noteFilter(name: string): void {
+    if (!this.#isClosed) this.#untagged.check(name, this.#givesUp);
   }
 
   hasDetails(name: string): boolean {
@@ -211,6 +219,7 @@ export class ServiceCatalog {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#pacer.close();
+    this.#untagged.close();
     this.#tracker.close();
     await this.#loading;
     // The reader saves the time of the last confirmation, which the feeds take with them.

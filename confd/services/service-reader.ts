@@ -16,6 +16,9 @@ export const dependencyOf = (name: string): string => formatDirectory('address',
 export class ServiceReader implements ServiceSource {
   /** The names that the render has asked for, and {@link ALL_SERVICES} for `services`. */
   readonly used = new Set<string>();
+  /** By service: the IDs of the instances that the render has received although they are not usable. */
+  readonly unusable = new Map<string, Set<string>>();
+  readonly #listed = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
   readonly #seesHeld: boolean;
@@ -38,16 +41,27 @@ export class ServiceReader implements ServiceSource {
     if (name.includes('/')) throw new GoCallError('a service name cannot contain "/"');
     const catalog = name === '' ? undefined : this.#open(name);
     if (catalog === undefined) return [];
-    if (tags.length + attrs.length > 0) catalog.expectDetails(name, 'cannot filter the instances');
+    if (tags.length + attrs.length > 0) {
+      catalog.expectDetails(name, 'cannot filter the instances');
+      catalog.noteFilter(name);
+    }
     const matches = (instance: Instance): boolean =>
       tags.every((tag) => instance.tags.includes(tag)) &&
       attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
-    return catalog
+    const selected = catalog
       .select(name, matches)
       .filter(({ held }) => this.#seesHeld || !held)
       .map(toServiceInstance)
       .filter(({ state, status }) => states.some((wanted) => [state, status, 'any'].includes(wanted)))
       .sort((a, b) => compareText(a.id, b.id));
+    for (const { id, state } of selected) {
+      if (state !== 'up') this.unusable.set(name, (this.unusable.get(name) ?? new Set<string>()).add(id));
+    }
+    return selected;
+  }
+
+  hasListed(name: string): boolean {
+    return this.#listed.has(name);
   }
 
   summaries(): ServiceSummary[] {
@@ -55,9 +69,9 @@ export class ServiceReader implements ServiceSource {
     if (catalog === undefined) return [];
     return sortText(catalog.names()).flatMap((name) => {
       const instances = catalog.select(name).filter(({ held }) => this.#seesHeld || !held);
-      return instances.length === 0
-        ? []
-        : { name, tags: sortText([...new Set(instances.flatMap(({ tags }) => tags))]) };
+      if (instances.length === 0) return [];
+      this.#listed.add(name);
+      return { name, tags: sortText([...new Set(instances.flatMap(({ tags }) => tags))]) };
     });
   }
 

@@ -1,6 +1,6 @@
 /** `service` and `services` for Handlebars templates. */
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import { hasPort, type ServiceFilter, type ServiceSource, toServiceQuery } from '../../lib/go-template/services.ts';
+import { hasPort, type ServiceFilter, type ServiceSource, toTaggedQuery } from '../../lib/go-template/services.ts';
 import { renderBudget } from './render-budget.ts';
 import { bareRecord, HelperError, textArgument } from './text-helpers.ts';
 
@@ -22,7 +22,7 @@ export function listInstances(source: ServiceSource | undefined, name: unknown, 
     [values].flat().map((value): ServiceFilter => [filter, textArgument('service', value)]),
   );
   const all = read('service', source, (services) =>
-    services.instances(toServiceQuery(textArgument('service', name), filters)),
+    services.instances(toTaggedQuery(services, textArgument('service', name), filters)),
   );
   renderBudget().spend(all.length * INSTANCE_STEPS);
   return all

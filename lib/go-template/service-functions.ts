@@ -12,6 +12,7 @@ import {
   type ServiceSource,
   splitAssignment,
   toServiceQuery,
+  toTaggedQuery,
 } from './services.ts';
 import { GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
 
@@ -31,8 +32,8 @@ function expectLocal(datacenter: string | undefined): void {
   }
 }
 
-/** Parses `[TAG.]NAME[@DATACENTER][~NEAR][|STATES]`. With a `tag=` filter, dots belong to the name. */
-function parseQuery([first, ...others]: readonly GoValue[], defaultState: string): ServiceQuery {
+/** Parses `[TAG.]NAME[@DATACENTER][~NEAR][|STATES]`. */
+function parseQuery(source: ServiceSource, [first, ...others]: readonly GoValue[], defaultState: string): ServiceQuery {
   const filters = others.map((arg): ServiceFilter => {
     const text = byteStringToText(arg as ByteString);
     return splitAssignment(text) ?? ['state', text];
@@ -45,9 +46,7 @@ function parseQuery([first, ...others]: readonly GoValue[], defaultState: string
     /^([^@~|?]*)(?:@([^~|?]*))?(?:~[^|?]*)?(?:\|(.*))?$/s.exec(byteStringToText(first)) ?? [];
   if (path === undefined) throw new GoCallError('namespaces, partitions and peers are not supported');
   expectLocal(datacenter);
-  const dot = filters.some(([name]) => name === 'tag') ? -1 : path.lastIndexOf('.');
-  filters.push(['tag', path.slice(0, Math.max(dot, 0))], ['state', states]);
-  return toServiceQuery(path.slice(dot + 1), filters, defaultState);
+  return toTaggedQuery(source, path, [...filters, ['state', states]], defaultState);
 }
 
 const toTags = (tags: readonly string[]): GoList => new GoList('[]string', tags.map(textToByteString).sort());
@@ -95,7 +94,8 @@ function defineService(
     parameters: ['any'],
     variadic: 'string',
     run: (args, context) => {
-      const instances = arrange(sourceOf(context).instances(parseQuery(args, defaultState)));
+      const source = sourceOf(context);
+      const instances = arrange(source.instances(parseQuery(source, args, defaultState)));
       context.budget.spend(instances.length * INSTANCE_STEPS);
       return new GoList('[]interface {}', instances.map(toStruct));
     },

@@ -37,12 +37,20 @@ export interface ServiceSource {
   instances(query: ServiceQuery): readonly ServiceInstance[];
   /** Sorted by name. */
   summaries(): readonly ServiceSummary[];
+  /** Whether {@link summaries} has returned this name in the current render. */
+  hasListed?(name: string): boolean;
 }
 
 export type ServiceFilter = readonly [name: string, value: string];
 
 /** Roster's states, then Consul's. */
 const STATES = ['any', 'up', 'starting', 'failing', 'draining', 'maintenance', 'passing', 'warning', 'critical'];
+
+/** The names that rosterctl and the console show. */
+const STATE_ALIASES = new Map([
+  ['healthy', 'up'],
+  ['unhealthy', 'failing'],
+]);
 
 /** Splits at the first `=`. Returns undefined if there is none. */
 export function splitAssignment(text: string): ServiceFilter | undefined {
@@ -62,7 +70,7 @@ export function toServiceQuery(name: string, filters: readonly ServiceFilter[], 
       states.push(
         ...value
           .split(',')
-          .map((state) => state.trim())
+          .map((state) => STATE_ALIASES.get(state.trim()) ?? state.trim())
           .filter(Boolean),
       );
     else if (filter !== 'attr')
@@ -74,8 +82,20 @@ export function toServiceQuery(name: string, filters: readonly ServiceFilter[], 
     }
   }
   if (!states.every((state) => STATES.includes(state)))
-    throw new GoCallError(`unknown state; use ${STATES.join(', ')}`);
+    throw new GoCallError(`unknown state; use ${[...STATES, ...STATE_ALIASES.keys()].join(', ')}`);
   return { name, tags: tags.filter(Boolean), attrs, states: states.length === 0 ? [defaultState] : states };
+}
+
+/** `path` is `[TAG.]NAME`. Dots belong to the name if there is a tag filter, or if the name comes from `services`. */
+export function toTaggedQuery(
+  source: ServiceSource,
+  path: string,
+  filters: readonly ServiceFilter[],
+  defaultState?: string,
+): ServiceQuery {
+  const isName = filters.some(([name]) => name === 'tag') || source.hasListed?.(path);
+  const dot = isName ? -1 : path.lastIndexOf('.');
+  return toServiceQuery(path.slice(dot + 1), [...filters, ['tag', path.slice(0, Math.max(dot, 0))]], defaultState);
 }
 
 /** No proxy accepts port 0, so such an instance would get the whole file rejected. */

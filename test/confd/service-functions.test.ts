@@ -96,7 +96,7 @@ describe('a consul-template file', () => {
     ['{{safeLs "nothing"}}', 'no keys under /nothing/'],
     ['{{service "web@east"}}', 'other datacenters'],
     ['{{service "web?peer=a"}}', 'peers are not supported'],
-    ['{{service "web" "healthy"}}', 'unknown state'],
+    ['{{service "web" "healty"}}', 'unknown state'],
     ['{{service "web" "tags=blue"}}', 'unknown filter tags'],
   ])('fails for %s', (text, message) => {
     expect(() => render('a.ctmpl', text)).toThrow(message);

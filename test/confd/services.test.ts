@@ -104,7 +104,7 @@ describe('service and services', () => {
       ['"web" "zone=a" "attr=v=2"', '"web" zone="a" attr="v=2"', 'b n1 10.0.0.1:80 3 a up;'],
       ['"web" "zone=b"', '"web" zone="b"', ''],
       ['"web" "state=failing"', '"web" state="failing"', 'a 10.0.0.1 10.0.0.1:80 5  failing;'],
-      ['"my.db" "tag="', '"my.db"', 'x 10.0.0.9 10.0.0.9:5432 1  up;'],
+      ['"my.db" "tag="', '"my.db" tag=""', 'x 10.0.0.9 10.0.0.9:5432 1  up;'],
     ];
     const go = queries.map(
       ([q]) => `{{range service ${q}}}{{.ID}} {{.Node}} {{.Endpoint}} {{.Weight}} {{.Zone}} {{.State}};{{end}}|`,
@@ -119,7 +119,10 @@ describe('service and services', () => {
     expect(await shop.renderer({ log }).once(new AbortController().signal)).toBe(0);
     const expected = `${queries.map(([, , text]) => `${text}|`).join('')}my.db=1 web=3 `;
     expect([shop.read('go'), shop.read('hbs')]).toEqual([expected, expected]);
-    expect(warnings).toEqual([expect.objectContaining({ key: '/services/web/broken' })]);
+    expect(warnings).toEqual([
+      expect.objectContaining({ key: '/services/web/broken' }),
+      { service: 'web', instances: ['c'] },
+    ]);
   });
 
   it('run only the templates that use a changed service', async () => {

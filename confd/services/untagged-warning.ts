@@ -1,0 +1,52 @@
+/** Warns once for each service if a filter cannot match instances that have only an address, as with agents of 0.2.0. */
+import type { Logger } from '../../lib/host/log.ts';
+import { mergeRecords } from '../../model/services/catalog.ts';
+import type { InstanceRecord } from '../../model/services/layout.ts';
+
+/** The two layouts arrive on separate watches, so any instance can briefly lack its document. */
+const CONFIRM_MS = 1_000;
+const NAMED_MAX = 5;
+
+export class UntaggedWarning {
+  readonly #readRecords: (service: string) => readonly InstanceRecord[];
+  readonly #log: Logger;
+  readonly #warned = new Set<string>();
+  readonly #timers = new Map<string, NodeJS.Timeout>();
+
+  constructor(readRecords: (service: string) => readonly InstanceRecord[], log: Logger) {
+    this.#readRecords = readRecords;
+    this.#log = log;
+  }
+
+  /** A single run cannot wait for the confirmation. */
+  check(service: string, isSingleRun: boolean): void {
+    if (this.#warned.has(service) || this.#timers.has(service)) return;
+    const suspects = new Set(this.#findUntagged(service));
+    if (suspects.size === 0) return;
+    const confirm = (): void => {
+      this.#timers.delete(service);
+      const ids = this.#findUntagged(service).filter((id) => suspects.has(id));
+      if (ids.length === 0) {
+        this.check(service, false);
+        return;
+      }
+      this.#warned.add(service);
+      this.#log.warn(
+        { service, instances: ids.slice(0, NAMED_MAX) },
+        'a template filter omits instances that have no tags or attributes in the store; upgrade their agents to 0.3.0 or add the json layout',
+      );
+    };
+    if (isSingleRun) confirm();
+    else this.#timers.set(service, setTimeout(confirm, CONFIRM_MS));
+  }
+
+  close(): void {
+    for (const timer of this.#timers.values()) clearTimeout(timer);
+  }
+
+  #findUntagged(service: string): string[] {
+    return mergeRecords(this.#readRecords(service)).flatMap(({ layout, instance }) =>
+      layout === 'address' ? instance.id : [],
+    );
+  }
+}
