@@ -1,6 +1,7 @@
 /** All current problems as sentences, the most serious first. */
 import { computed } from '@preact/signals';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
+import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
 import type { Cluster, Member } from '../store/cluster.ts';
 import { shared } from '../store/shared.ts';
@@ -195,7 +196,7 @@ function describeExpiry(service: Service): Pick<Problem, 'level' | 'since' | 'ti
 }
 
 function serviceProblem(service: Service): Problem | undefined {
-  const { name, instances, total, goneAt } = service;
+  const { name, instances, total, goneAt, usedBy } = service;
   const common = {
     kind: 'service',
     subject: name,
@@ -208,7 +209,19 @@ function serviceProblem(service: Service): Problem | undefined {
       { name },
       goneAt,
     );
-    return { ...common, level: 'bad', since: goneAt, title, sentence: ended(sentence), why: '' };
+    const why = usedBy.length === 0 ? '' : t('Templates on {nodes} use it.', { nodes: listNodes(usedBy) });
+    return { ...common, level: 'bad', since: goneAt, title, sentence: ended(sentence), why };
+  }
+  if (hasOnlyZeroWeights(instances)) {
+    const sentence = phrase(t('*{name} receives no traffic*'), { name });
+    return {
+      ...common,
+      level: 'bad',
+      since: undefined,
+      title: plain(sentence),
+      sentence: ended(sentence),
+      why: t('All weights are 0.'),
+    };
   }
   const failing = instances.filter(({ state }) => state === 'failing');
   const expiry = describeExpiry(service);

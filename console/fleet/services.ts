@@ -6,7 +6,7 @@ import { computed, effect, signal, untracked } from '@preact/signals';
 import { buildFleet } from '../../model/fleet/fleet.ts';
 import { compareNames } from '../../model/fleet/group.ts';
 import type { InstanceState, InstanceStatus } from '../../model/fleet/instance-status.ts';
-import { type FleetRecord, type InstancePart, readFleetKey } from '../../model/fleet/records.ts';
+import { DEFAULT_ROOTS, type FleetRecord, type InstancePart, readFleetKey } from '../../model/fleet/records.ts';
 import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../model/fleet/service-status.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
@@ -184,9 +184,14 @@ let previous = new Map<string, Service>();
 /** A service is the same object until something in it changes. */
 export const services = computed((): readonly Service[] => {
   const next = new Map<string, Service>();
+  // Renderers use the default layouts, so only those can confirm that a service is missing.
+  const seesDefaults = mirror.state.value !== 'failed' && textRoots.value.some((root) => DEFAULT_ROOTS.includes(root));
   for (const service of fleet.value.services as readonly Service[]) {
-    const known = previous.get(service.name);
-    next.set(service.name, known?.instances === service.instances && known.total === service.total ? known : service);
+    const { name, instances, total } = service;
+    const known = previous.get(name);
+    if (total > 0) next.set(name, known?.instances === instances && known.total === total ? known : service);
+    else if (seesDefaults)
+      next.set(name, { ...service, ...(gone.value.has(name) && { goneAt: gone.value.get(name)! }) });
   }
   const { size } = next;
   for (const [name, goneAt] of gone.value) {

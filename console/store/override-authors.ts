@@ -1,9 +1,10 @@
-/** Who wrote each override. Only the Services screen shows it. */
+/** Who set the state of each override, or else its weight. Only the Services screen shows it. */
 import { effect, signal } from '@preact/signals';
+import { findStateRevision } from '../../model/fleet/state-change.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { type Author, authorsOf } from './author.ts';
 import { type Bytes, toText } from './bytes.ts';
-import type { Pair } from './keys.ts';
+import { type Pair, readKey } from './keys.ts';
 import { mirror } from './overrides.ts';
 
 /** Limit on the authors that one request returns. */
@@ -15,8 +16,25 @@ export const overrideAuthors = signal<ReadonlyMap<string, Author>>(new Map());
 /** Keeps {@link overrideAuthors} current until the returned function is called. */
 export const watchOverrideAuthors = (): (() => void) => effect(() => void readAuthors(mirror.pairs.value));
 
+const revisions = new WeakMap<Pair, Promise<number | undefined>>();
+
+function findRevision(pair: Pair): Promise<number | undefined> {
+  const readAt = (revision: number) =>
+    readKey(pair.key, revision).then(
+      (found) => found.pair,
+      () => undefined,
+    );
+  const revision = revisions.get(pair) ?? findStateRevision(pair, readAt);
+  revisions.set(pair, revision);
+  return revision;
+}
+
 async function readAuthors(stored: ReadonlyMap<Bytes, Pair>): Promise<void> {
-  const pairs = [...stored.values()].slice(0, AUTHORS_MAX);
+  const pairs: Pick<Pair, 'key' | 'modRevision'>[] = [];
+  for (const pair of [...stored.values()].slice(0, AUTHORS_MAX)) {
+    const modRevision = await findRevision(pair);
+    if (modRevision !== undefined) pairs.push({ key: pair.key, modRevision });
+  }
   const authors = pairs.length === 0 ? [] : await authorsOf(pairs).catch(() => []);
   // The answer to an earlier question can come later.
   if (mirror.pairs.peek() !== stored) return;

@@ -3,19 +3,29 @@
  * agents and renderers (`model/`), so it works with any etcd.
  */
 import type { Command } from 'commander';
-import { PUBLISHED_PREFIX, publishingNode, readPublished } from '../../model/renderer-report.ts';
+import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
+import { checkRendered } from '../../model/fleet/rendered.ts';
+import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
+import {
+  PUBLISHED_PREFIX,
+  type PublishedTemplate,
+  publishingNode,
+  readPublished,
+} from '../../model/renderer-report.ts';
 import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readRecords } from '../keys/read-records.ts';
 import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
+import { buildView, readSources, type View } from '../services/read-fleet.ts';
+import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
-import { listNames } from '../services/wording.ts';
+import { listNames, quote } from '../services/wording.ts';
 import { NODES_DENIED, readNodes } from './fleet-trouble.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {
-  readonly kind: 'service' | 'file' | 'node' | 'hold' | 'reader';
+  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader';
   readonly name: string;
   readonly id?: string;
   readonly host: string;
@@ -30,7 +40,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances and stale\nreaders.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, and services that have no instances although a renderer uses them.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => failing(context, service));
 }
@@ -43,12 +53,63 @@ async function failing(context: Context, service: string | undefined): Promise<v
   }
   const prefix = `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`;
   const instances = await readRecords(context, prefix, instance);
-  const files = service === undefined ? await readRecords(context, PUBLISHED_PREFIX, file) : [];
-  const troubles = [...instances, ...files.flat(), ...(await findNodeTroubles(context, service))];
+  const { view, isComplete } = await readView(context, service);
+  const files =
+    service === undefined
+      ? (await readRecords(context, PUBLISHED_PREFIX, file)).flat()
+      : findFailedFiles(view, service);
+  const nodes = await findNodeTroubles(context, service);
+  const troubles = [
+    ...instances,
+    ...(isComplete ? view.services : []).flatMap((each) => findOutages(each, nodes)),
+    ...files,
+    ...nodes,
+  ];
+  // Not an error, because an older agent with another prefix or layout leaves no trace of a healthy service.
+  if (service !== undefined && isComplete && troubles.length === 0 && !isKnown(view, service)) {
+    context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
+  }
   if (format === 'json') context.print(JSON.stringify(troubles));
   else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
   if (troubles.length > 0) throw new CommandError('');
   if (format === 'simple') context.print(`No failing ${service === undefined ? 'services' : 'instances'} reported.`);
+}
+
+/** Without permission for the layouts, the view is incomplete and every service would look empty. */
+async function readView(context: Context, service: string | undefined): Promise<{ view: View; isComplete: boolean }> {
+  const services = service === undefined ? undefined : [service];
+  const scope = { services, required: [], optional: ['instances', ...STATUS_SOURCES] } as const;
+  const { records, denied } = await readSources(context, scope);
+  const isComplete = !denied.some((prefix) => DEFAULT_ROOTS.some((root) => prefix.startsWith(root)));
+  return { view: buildView(records, scope), isComplete };
+}
+
+const isKnown = ({ services, nodes }: View, name: string): boolean =>
+  services.length > 0 || nodes.some(({ processes }) => processes.some((each) => Object.hasOwn(each.services, name)));
+
+/** Problems that no failing check reports. An expiry is omitted if `nodes` already has its cause. */
+function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: readonly Trouble[]): Trouble[] {
+  const outage = (host: string, reason: string): Trouble => ({ kind: 'outage', name, host, reasons: [reason] });
+  if (total === 0) return usedBy.map((host) => outage(host, 'no instances, but a template uses the service'));
+  const expired = instances.filter(
+    ({ state, node }) => state === 'expired' && !nodes.some(({ kind, host }) => kind === 'node' && host === node),
+  );
+  const unweighted = hasOnlyZeroWeights(instances) ? instances.filter(({ isInUse }) => isInUse) : [];
+  return [
+    ...expired.map(({ id, node = '' }) => ({
+      ...outage(node, `expired; if it is gone for good, run "rosterctl service forget ${name}"`),
+      id,
+    })),
+    ...unweighted.map(({ id, node = '' }) => ({ ...outage(node, 'no traffic: all weights of the service are 0'), id })),
+  ];
+}
+
+function findFailedFiles({ records }: View, service: string): Trouble[] {
+  return records.flatMap((part) =>
+    part.kind === 'file' && part.record !== undefined && checkRendered(part.record, service, []).state !== 'unused'
+      ? describeFailedFile(part.node, part.record)
+      : [],
+  );
 }
 
 function instance(key: string, text: string): Trouble | undefined {
@@ -62,13 +123,16 @@ function instance(key: string, text: string): Trouble | undefined {
   return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
 }
 
-/** Empty if the file is not failing. */
 function file(key: string, text: string): Trouble[] | undefined {
   const record = readPublished(text);
-  if (record === undefined) return undefined;
+  return record && describeFailedFile(publishingNode(key), record);
+}
+
+/** Empty if the file is not failing. */
+function describeFailedFile(host: string, record: PublishedTemplate): Trouble[] {
   const { state, dest, resource, error = '', failedAt: since } = record;
   if (state !== 'failed') return [];
-  return [{ kind: 'file', name: dest ?? resource, host: publishingNode(key), since, reasons: [error] }];
+  return [{ kind: 'file', name: dest ?? resource, host, since, reasons: [error] }];
 }
 
 function linesOf({ kind, name, id, host, address, since, reasons }: Trouble): string[] {

@@ -1,11 +1,9 @@
 /** Drains, resumes or reweights instances, and waits until the change has taken effect. */
 import { groupBy } from '../../model/fleet/group.ts';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
-import { isUsable } from '../../model/services/catalog.ts';
-import { type Instance, readWeightAttribute } from '../../model/services/instance.ts';
-import type { Override } from '../../model/services/override.ts';
+import { type Instance, type InstanceName, readWeightAttribute } from '../../model/services/instance.ts';
 import { CommandError, type Context } from '../context.ts';
-import { printText } from '../output/columns.ts';
+import { printable, printText } from '../output/columns.ts';
 import type { PrefixFlags, Scope, View } from './read-fleet.ts';
 import {
   filesJson,
@@ -17,7 +15,7 @@ import {
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 import { listNames } from './wording.ts';
-import { writeOverrides } from './write-overrides.ts';
+import { type Edit, type Written, writeOverrides } from './write-overrides.ts';
 
 /** With more services, one watch on all of them is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
@@ -29,72 +27,131 @@ export interface ChangeFlags extends PrefixFlags {
 }
 
 export interface Change {
-  readonly override: Override;
+  readonly edit: Edit;
   /** Whether a record of the instance shows that its agent has applied the override. */
   readonly isApplied: (instance: Instance, layout: string) => boolean;
+  /** Whether the change concerns an instance, which it may leave as it was. */
+  readonly affects: (written: Written) => boolean;
+  /** Whether the instance stays out of use for an earlier reason, which the output names. */
+  readonly isKept?: (written: Written) => boolean;
   readonly describe: (ids: string) => string;
+  /** Added to the error if no agent applies the change. */
+  readonly advice?: string;
 }
 
+export const END_AGENT_MAINTENANCE = 'end it on that node, for example with "consul maint -disable [-service ID]"';
+
+const isWithdrawn = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
+
 export const DRAIN: Change = {
-  override: { state: 'draining' },
-  isApplied: (instance) => !isUsable(instance),
+  edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
+  // An unhealthy instance is not enough, because a template that fails open lists it.
+  isApplied: isWithdrawn,
+  affects: ({ after }) => after.state === 'draining',
+  isKept: ({ after }) => after.state === 'maintenance',
   describe: (ids) => `Draining ${ids}.`,
 };
 
 export const MAINTENANCE: Change = {
-  ...DRAIN,
-  override: { state: 'maintenance' },
+  edit: { update: ({ node }) => ({ isMaintenance: true, node }) },
+  isApplied: isWithdrawn,
+  affects: () => true,
   describe: (ids) => `Started maintenance of ${ids}.`,
 };
 
+/** Undoes one of `service drain`, `service maintenance` and `node drain`, in this order of precedence. */
 export const RESUME: Change = {
-  override: { state: undefined },
-  isApplied: ({ state }) => state !== 'draining' && state !== 'maintenance',
+  edit: {
+    isResume: true,
+    update: (before) => {
+      if (before.isServiceDrain) return { ...before, isServiceDrain: false };
+      return before.isMaintenance ? { node: before.node } : {};
+    },
+  },
+  isApplied: (instance) => !isWithdrawn(instance),
+  affects: ({ before, after }) => before.state !== undefined && after.state === undefined,
+  isKept: ({ after }) => after.state !== undefined,
   describe: (ids) => `Resumed ${ids}.`,
+  advice: `; if the maintenance was started through the agent's API, ${END_AGENT_MAINTENANCE}`,
+};
+
+export const drainNode = (node: string): Change => ({ ...DRAIN, edit: { update: (before) => ({ ...before, node }) } });
+
+export const RESUME_NODE: Change = {
+  ...RESUME,
+  edit: { isResume: true, update: (before) => ({ ...before, node: undefined }) },
 };
 
 /** Undefined restores the weight of the service definition, which only the agent knows. */
 export const changeWeight = (weight: number | undefined): Change => ({
-  override: { weight },
+  edit: { weight },
   isApplied: ({ attrs }, layout) => weight === undefined || layout !== 'json' || readWeightAttribute(attrs) === weight,
+  affects: () => true,
   describe: (ids) =>
     weight === undefined ? `Removed the weight override of ${ids}.` : `Set the weight of ${ids} to ${weight}.`,
 });
 
-/** Writes the overrides of `targets`, and waits for `awaited`. */
+export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'>;
+
+/** Writes the overrides of `targets`, and waits until they have taken effect. */
 export async function applyChange(
   context: Context,
-  targets: readonly InstanceStatus[],
+  targets: readonly Target[],
   change: Change,
   flags: ChangeFlags,
-  awaited = targets,
 ): Promise<void> {
-  await writeOverrides(context, targets, change.override);
-  const files = await confirm(context, awaited, change, flags).catch((error: unknown) => {
+  const written = await writeOverrides(context, targets, change.edit);
+  const affected = written.filter(change.affects);
+  // Instances that were already in maintenance may still be in a file.
+  const files = await confirm(context, flags.wait ? written : affected, change, flags).catch((error: unknown) => {
     if (error instanceof CommandError)
       error.hint = 'the override is saved; "rosterctl service explain" shows its effect';
     throw error;
   });
+  const listing = files.filter(({ unusable }) => unusable !== undefined);
+  for (const { path, node, unusable = [] } of listing) {
+    const file = printable(`${path} on ${node}`);
+    context.warn(
+      `Warning: ${file} may still send traffic to ${listNames(unusable)}: its template selects drained instances`,
+    );
+  }
   if (context.globals.format === 'json') {
-    const instances = targets.map(({ name, id, node, override }) => ({
+    const instances = written.map(({ name, id, after }, at) => ({
       service: name,
       id,
-      node,
-      override: { ...override, ...change.override },
+      node: targets[at]!.node,
+      override: after,
     }));
     context.print(JSON.stringify({ instances, files: filesJson(files) }));
     return;
   }
-  const removed = flags.wait ? ` Removed from ${summarizeFiles(files)}.` : '';
-  printText(context, change.describe(listNames(targets.map(({ id }) => id)) || 'no additional instances') + removed);
+  const removed = files.filter((file) => !listing.includes(file));
+  const sentences = [
+    affected.length > 0 && change.describe(listNames(affected.map(({ id }) => id))),
+    ...[
+      ...groupBy(
+        written.filter((each) => change.isKept?.(each)),
+        describeKept,
+      ),
+    ].map(([state, kept]) => `Still ${state}: ${listNames(kept.map(({ id }) => id))}.`),
+    removed.length > 0 && `Removed from ${summarizeFiles(removed)}.`,
+    listing.length > 0 && `Applied to ${summarizeFiles(listing)}.`,
+  ];
+  printText(context, sentences.filter(Boolean).join(' ') || 'No selected instance is drained or in maintenance.');
+}
+
+function describeKept({ after, drainedNode }: Written): string {
+  if (after.state === 'maintenance') return 'in maintenance';
+  return drainedNode === undefined ? 'drained by "service drain"' : 'drained by "node drain"';
 }
 
 function confirm(
   context: Context,
-  targets: readonly InstanceStatus[],
+  targets: readonly InstanceName[],
   change: Change,
   flags: ChangeFlags,
 ): Promise<readonly RenderedFile[]> {
+  if (targets.length === 0) return Promise.resolve([]);
   const byService = [...groupBy(targets, ({ name }) => name)].map(([name, all]) => ({
     name,
     ids: all.map(({ id }) => id),
@@ -108,7 +165,10 @@ function confirm(
   const timeoutMs = flags.timeout ?? (flags.wait ? WAIT_TIMEOUT_MS : context.globals.commandTimeoutMs);
   return waitUntil(context, scope, timeoutMs, (view) => {
     const unchanged = byService.flatMap(({ name, ids }) => findUnchanged(view, name, new Set(ids), change));
-    const pending = unchanged.length === 0 ? undefined : `no agent has applied the change to ${listNames(unchanged)}`;
+    const pending =
+      unchanged.length === 0
+        ? undefined
+        : `no agent has applied the change to ${listNames(unchanged)}${change.advice ?? ''}`;
     if (flags.wait)
       return judgeFiles(
         byService.flatMap(({ name, ids }) => listRenderedFiles(view, name, ids)),

@@ -1,14 +1,25 @@
 /** service: the subcommands and their flags. */
 import { type Command, InvalidArgumentError } from 'commander';
+import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
+import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../model/services/override.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { applyChange, type Change, type ChangeFlags, changeWeight, DRAIN, MAINTENANCE, RESUME } from './change.ts';
+import {
+  applyChange,
+  type Change,
+  type ChangeFlags,
+  changeWeight,
+  DRAIN,
+  END_AGENT_MAINTENANCE,
+  MAINTENANCE,
+  RESUME,
+} from './change.ts';
 import { explainService } from './explain.ts';
 import { addSubcommand, addWaitFlags, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
 import { forgetService } from './forget.ts';
 import type { PrefixFlags } from './read-fleet.ts';
 import { type SelectFlags, selectInstances } from './select.ts';
-import { getService, listServices } from './show.ts';
+import { getService, listServices, type ShowFlags } from './show.ts';
 import { type WaitFlags, waitForService } from './wait.ts';
 import { timeoutOption } from './wait-until.ts';
 import { watchService } from './watch.ts';
@@ -17,19 +28,22 @@ import { isJson, listNames, quote } from './wording.ts';
 type Flags = SelectFlags & ChangeFlags;
 
 const UNKNOWN_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
+const TAG_HELP = 'include only the instances with this tag';
 const example = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
 
 export function addServiceCommand(program: Command, context: Context): void {
   const service = program.command('service').description('Lists, drains and waits for the instances of services');
-  addSubcommand(service, 'list', 'Lists services with their health', 'Exits with code 0 whatever their health.').action(
-    (flags: PrefixFlags) => listServices(context, flags),
-  );
+  addSubcommand(service, 'list', 'Lists services with their health', 'Exits with code 0 whatever their health.')
+    .option('--tag <tag>', TAG_HELP)
+    .action((flags: ShowFlags) => listServices(context, flags));
   addSubcommand(
     service,
     'get <name>',
     'Shows the instances of a service',
     `SINCE is a lower bound. On etcd, it is known only for unhealthy and held\ninstances.\n${UNKNOWN_HELP}`,
-  ).action((name: string, flags: PrefixFlags) => getService(context, name, flags));
+  )
+    .option('--tag <tag>', TAG_HELP)
+    .action((name: string, flags: ShowFlags) => getService(context, name, flags));
   addSubcommand(
     service,
     'watch <name>',
@@ -67,14 +81,10 @@ function addChangeCommands(service: Command, context: Context): void {
       .option('--all', 'select all instances');
   const run = (change: Change) => async (name: string, ids: string[], flags: Flags) => {
     isJson(context);
-    const targets = await selectInstances(context, name, ids, flags);
-    if (change.override.weight !== undefined) {
-      const unweighted = targets.filter(({ instance, weight }) => instance !== undefined && weight === undefined);
-      if (unweighted.length > 0) {
-        const named = listNames(unweighted.map(({ id }) => id));
-        context.warn(`Warning: ${named}: no record in the json layout, so readers cannot see the weight`);
-      }
-    }
+    const { service, targets } = await selectInstances(context, name, ids, flags);
+    const { edit } = change;
+    if ('weight' in edit && edit.weight !== undefined) warnOfWeight(context, service, targets, edit.weight);
+    if (change === RESUME) rejectAgentState(targets);
     await applyChange(context, targets, change, flags);
   };
   addWaitFlags(
@@ -87,7 +97,11 @@ function addChangeCommands(service: Command, context: Context): void {
   addWaitFlags(
     add('maintenance <name> [id...]', 'Puts instances in maintenance until they are resumed', `\n${RENDERED_HELP}`),
   ).action(run(MAINTENANCE));
-  add('resume <name> [id...]', 'Ends a drain or maintenance, and keeps the weight', '').action(run(RESUME));
+  add(
+    'resume <name> [id...]',
+    'Ends a drain or maintenance, and keeps the weight',
+    '\nUndoes only a "service drain" if the instance is also in maintenance or its node\nis drained; run it again to end those.',
+  ).action(run(RESUME));
   add(
     'weight <name> <weight...>',
     'Sets the weight of instances, and keeps their state',
@@ -97,6 +111,34 @@ function addChangeCommands(service: Command, context: Context): void {
     .action((name: string, words: string[], flags: Flags) =>
       run(changeWeight(parseWeight(words.at(-1)!)))(name, words.slice(0, -1), flags),
     );
+}
+
+function warnOfWeight(
+  context: Context,
+  service: ServiceStatus,
+  targets: readonly InstanceStatus[],
+  weight: number,
+): void {
+  const unweighted = targets.filter((target) => target.instance !== undefined && target.weight === undefined);
+  if (unweighted.length > 0) {
+    const named = listNames(unweighted.map(({ id }) => id));
+    context.warn(`Warning: ${named}: no record in the json layout, so readers cannot see the weight`);
+  }
+  const changed = new Set(targets.filter((target) => target.weight !== undefined));
+  if (hasOnlyZeroWeights(service.instances.map((each) => (changed.has(each) ? { ...each, weight } : each)))) {
+    context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
+  }
+}
+
+/** Only the agent can end a maintenance that was started through its API. */
+function rejectAgentState(targets: readonly InstanceStatus[]): void {
+  const own = targets.filter(({ state, override }) => state === 'maintenance' && override.state === undefined);
+  if (own.length === 0 || targets.some(({ override }) => override.state !== undefined)) return;
+  const error = new CommandError(
+    `cannot resume ${listNames(own.map(({ id }) => id))}: the maintenance was started through the agent's API`,
+  );
+  error.hint = END_AGENT_MAINTENANCE;
+  throw error;
 }
 
 function parseCount(text: string): number {

@@ -5,9 +5,9 @@ import type { Context } from '../context.ts';
 import { printText } from '../output/columns.ts';
 import { addHistory } from './history.ts';
 import { findService, type PrefixFlags, readFleet } from './read-fleet.ts';
-import { describeFile, listRenderedFiles } from './rendered-files.ts';
+import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
 import { findInstance } from './select.ts';
-import { describeLost, instanceJson, serviceJson, serviceScope } from './show.ts';
+import { describeLost, describeMissing, instanceJson, serviceJson, serviceScope } from './show.ts';
 import { isJson, listNames } from './wording.ts';
 
 export async function explainService(
@@ -17,8 +17,7 @@ export async function explainService(
   flags: PrefixFlags,
 ): Promise<void> {
   const json = isJson(context);
-  const scope = serviceScope(name, flags);
-  const view = await readFleet(context, { ...scope, optional: [...(scope.optional ?? []), 'files'] });
+  const view = await readFleet(context, serviceScope(name, flags));
   const service = await findService(context, view, name, flags);
   const chosen = id === undefined ? service.instances : [findInstance(service, id)];
   const unreachable = new Set(view.nodes.flatMap((node) => (node.state === 'unreachable' ? node.name : [])));
@@ -32,11 +31,16 @@ export async function explainService(
     context.print(JSON.stringify({ ...serviceJson(service), instances, files }));
     return;
   }
+  const summary = summarizeService(service);
   const lines = [
-    `${name}: ${service.healthy}/${service.total} healthy${service.healthy === service.total ? '' : `, ${summarizeService(service)}`}`,
+    `${name}: ${service.healthy}/${service.total} healthy${summary === 'healthy' ? '' : `, ${summary}`}`,
     '',
-    ...explained.flatMap(({ instance, reasons }) => [describeUse(instance), ...reasons.map((reason) => `  ${reason}`)]),
+    ...explained.flatMap(({ instance, reasons }) => [
+      describeUse(instance, files),
+      ...reasons.map((reason) => `  ${reason}`),
+    ]),
     ...service.lost.map(describeLost),
+    ...(service.total === 0 ? [describeMissing(service)] : []),
     '',
     ...(files.length === 0
       ? ['No renderer reports this service. Renderers report with --publish.']
@@ -45,7 +49,9 @@ export async function explainService(
   for (const line of lines) printText(context, line);
 }
 
-function describeUse({ id, state, isInUse, heldBy }: InstanceStatus): string {
+function describeUse({ id, state, isInUse, heldBy }: InstanceStatus, files: readonly RenderedFile[]): string {
+  const listing = isInUse ? [] : files.filter(({ unusable }) => unusable?.includes(id));
+  if (listing.length > 0) return `${id}: in use by ${summarizeFiles(listing)} (${STATE_LABELS[state]})`;
   const use = heldBy.length > 0 ? `in use on ${listNames(heldBy)}` : isInUse ? 'in use' : 'not in use';
   return `${id}: ${use} (${STATE_LABELS[state]})`;
 }

@@ -20,7 +20,12 @@ export async function* followFleet(
 ): AsyncGenerator<View, void, void> {
   const stop = new AbortController();
   const until = AbortSignal.any([signal, stop.signal]);
-  const warn = (freshness: Freshness) => context.warn(`Warning: ${describeFreshness('this view', freshness)}`);
+  const warn = (freshness: Freshness) =>
+    context.warn(
+      freshness.state === 'current'
+        ? 'This view is current again.'
+        : `Warning: ${describeFreshness('this view', freshness)}`,
+    );
   const tracker = new FreshnessTracker(warn, () => context.warn('Warning: the store was restored or rebuilt'));
   const roots = rootsOf(scope);
   const copies = new Map<string, Map<string, StoredRecord>>();

@@ -1,9 +1,9 @@
 /** node: the subcommands and their flags. */
 import type { Command } from 'commander';
 import type { Context } from '../context.ts';
-import { type ChangeFlags, DRAIN, RESUME } from './change.ts';
+import type { ChangeFlags } from './change.ts';
 import { addSubcommand, addWaitFlags, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
-import { changeNode, forgetNode, listNodes } from './nodes.ts';
+import { drainInstances, forgetNode, listNodes, resumeInstances } from './nodes.ts';
 import type { PrefixFlags } from './read-fleet.ts';
 
 export function addNodeCommand(program: Command, context: Context): void {
@@ -21,13 +21,13 @@ export function addNodeCommand(program: Command, context: Context): void {
       'Drains the instances that a node has now',
       `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}\n${RENDERED_HELP}\n\nExample:\n  $ rosterctl node drain app-2 -m "kernel upgrade" --wait`,
     ),
-  ).action((name: string, flags: ChangeFlags) => changeNode(context, name, DRAIN, flags));
+  ).action((name: string, flags: ChangeFlags) => drainInstances(context, name, flags));
   addSubcommand(
     node,
     'resume <name>',
-    'Resumes the drained instances of a node',
-    `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}`,
-  ).action((name: string, flags: ChangeFlags) => changeNode(context, name, RESUME, flags));
+    'Ends the drain of a node',
+    `A maintenance or a "service drain" of its instances stays in effect.\n${UNCONFIRMED_HELP}`,
+  ).action((name: string, flags: ChangeFlags) => resumeInstances(context, name, flags));
   node
     .command('forget <name>')
     .description('Removes the records of unreachable processes on a node')

@@ -1,11 +1,15 @@
 /** node list, drain, resume and forget. */
 import { absent, del, unchanged } from '../../client/txn.ts';
+import { groupBy } from '../../model/fleet/group.ts';
 import { formatNodeKey } from '../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
+import { objectOf } from '../../model/json.ts';
+import { DRAINS_PREFIX } from '../../model/services/drain-record.ts';
 import { CommandError, type Context } from '../context.ts';
+import { readRecords } from '../keys/read-records.ts';
 import { type Column, printColumns, printText } from '../output/columns.ts';
-import { applyChange, type Change, type ChangeFlags } from './change.ts';
-import { type PrefixFlags, readFleet, type View } from './read-fleet.ts';
+import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
+import { type PrefixFlags, readFleet, rootsOf, type View } from './read-fleet.ts';
 import { describeUnreachable, measureUnreachable } from './unreachable.ts';
 import { count, isJson, listNames, notFound, quote } from './wording.ts';
 
@@ -14,7 +18,7 @@ export async function listNodes(context: Context, { prefix }: PrefixFlags): Prom
   const { nodes } = await readFleet(context, {
     prefix,
     required: ['nodes'],
-    optional: ['instances', 'failures', 'files'],
+    optional: ['instances', 'failures', 'overrides', 'files'],
   });
   const seconds = await measureUnreachable(context, nodes);
   const columns: Column<NodeStatus>[] = [
@@ -33,7 +37,7 @@ export async function listNodes(context: Context, { prefix }: PrefixFlags): Prom
 }
 
 function describeNode(node: NodeStatus, seconds: number | undefined): string {
-  const { state, stale, holds } = node;
+  const { state, draining, stale, holds } = node;
   const held = holds.reduce((sum, { instances }) => sum + instances.length, 0);
   return [
     state === 'unreachable'
@@ -41,6 +45,7 @@ function describeNode(node: NodeStatus, seconds: number | undefined): string {
       : state === 'alive'
         ? 'alive'
         : 'unknown (does not report itself)',
+    ...(draining === 0 ? [] : [`${count(draining, 'instance')} draining`]),
     ...stale.map(({ reader, cause }) => `${reader} stale (${cause})`),
     ...(held === 0
       ? []
@@ -49,7 +54,7 @@ function describeNode(node: NodeStatus, seconds: number | undefined): string {
 }
 
 function nodeJson(node: NodeStatus, minUnreachableSeconds: number | undefined): object {
-  const { name, state, runs, versions, instances, hadInstances, stale, holds } = node;
+  const { name, state, runs, versions, instances, draining, hadInstances, stale, holds } = node;
   const processes = node.processes.map(({ role, version, state, services, uses }) => ({
     role,
     version,
@@ -57,7 +62,19 @@ function nodeJson(node: NodeStatus, minUnreachableSeconds: number | undefined): 
     services,
     uses,
   }));
-  return { name, state, runs, versions, instances, hadInstances, minUnreachableSeconds, stale, holds, processes };
+  return {
+    name,
+    state,
+    runs,
+    versions,
+    instances,
+    draining,
+    hadInstances,
+    minUnreachableSeconds,
+    stale,
+    holds,
+    processes,
+  };
 }
 
 function findNode({ nodes }: View, name: string): NodeStatus {
@@ -71,26 +88,64 @@ function findNode({ nodes }: View, name: string): NodeStatus {
   );
 }
 
-/** Maintenance is a decision about one instance, so draining and resuming its node leave it alone. */
-export async function changeNode(context: Context, name: string, change: Change, flags: ChangeFlags): Promise<void> {
-  const json = isJson(context);
+async function readInstances(context: Context, name: string, { prefix }: PrefixFlags) {
   const view = await readFleet(context, {
-    prefix: flags.prefix,
+    prefix,
     required: ['instances', 'overrides'],
     optional: ['failures', 'markers', 'nodes'],
   });
-  const instances = view.services.flatMap((service) => service.instances.filter(({ node }) => node === name));
+  return { view, instances: view.services.flatMap((service) => service.instances.filter(({ node }) => node === name)) };
+}
+
+function printNothing(context: Context, name: string, verb: string): void {
+  if (isJson(context)) context.print(JSON.stringify({ instances: [], files: [] }));
+  else printText(context, `Node ${name} has no instances to ${verb}.`);
+}
+
+export async function drainInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
+  isJson(context);
+  const { view, instances } = await readInstances(context, name, flags);
   // A node that has stopped cleanly is known only from its overrides.
   if (instances.length === 0) findNode(view, name);
-  const isDrain = change.override.state !== undefined;
-  const targets = instances.filter(({ override }) =>
-    isDrain ? override.state !== 'maintenance' : override.state === 'draining',
-  );
-  // Instances in maintenance may still be in a file.
-  const awaited = isDrain && flags.wait ? instances : targets;
-  if (awaited.length > 0) await applyChange(context, targets, change, flags, awaited);
-  else if (json) context.print(JSON.stringify({ instances: [], files: [] }));
-  else printText(context, `Node ${name} has no instances to ${isDrain ? 'drain' : 'resume'}.`);
+  else await applyChange(context, instances, drainNode(name), flags);
+  const missed = findUnlistedServices(view, name);
+  if (missed.length > 0) {
+    const error = new CommandError(
+      `cannot drain ${listNames(missed)} on node ${quote(name)}: its agent reports instances that are not under ${listNames(rootsOf(flags))}`,
+    );
+    error.hint = "pass the agent's --prefix; an agent with another layout, such as traefik, also needs --layout json";
+    throw error;
+  }
+  if (instances.length === 0) printNothing(context, name, 'drain');
+}
+
+/** The services of which the node's running agents report more instances than the view has. */
+function findUnlistedServices({ nodes, services }: View, name: string): string[] {
+  const processes = nodes.find((node) => node.name === name)?.processes ?? [];
+  const reported = processes.flatMap(({ state, services }) => (state === 'alive' ? Object.entries(services) : []));
+  return [...groupBy(reported, ([service]) => service)].flatMap(([service, counts]) => {
+    const { instances = [] } = services.find((each) => each.name === service) ?? {};
+    // Without a document, nothing names the node of a drained instance that has a custom ID.
+    const listed = instances.filter(({ node, override }) =>
+      node === undefined ? override.state !== undefined : node === name,
+    );
+    return listed.length < counts.reduce((sum, [, number]) => sum + number, 0) ? service : [];
+  });
+}
+
+export async function resumeInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
+  isJson(context);
+  const { view, instances } = await readInstances(context, name, flags);
+  // The records also name the instances whose node no other key tells.
+  const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): Target[] => {
+    const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
+    return objectOf(text).node === name ? [{ name: service, id, node: name }] : [];
+  });
+  const withdrawn = instances.filter(({ override }) => override.state !== undefined);
+  const targets = new Map([...recorded.flat(), ...withdrawn].map((target) => [`${target.name}/${target.id}`, target]));
+  if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE, flags);
+  if (instances.length === 0) findNode(view, name);
+  printNothing(context, name, 'resume');
 }
 
 export async function forgetNode(context: Context, name: string): Promise<void> {

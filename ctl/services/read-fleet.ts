@@ -70,10 +70,16 @@ export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord
   return record && Object.assign(record, { pair });
 }
 
-/** Node records name every service, so those outside the scope are dropped: their instances were not read. */
+/**
+ * Node records name every service, so those outside the scope are dropped: their instances were not read. Renderers use
+ * the default layouts, so a service that they miss says nothing about other prefixes.
+ */
 export function buildView(records: readonly StoredRecord[], scope: Scope): View {
   const { services, nodes } = buildFleet(records);
-  return { records, nodes, services: services.filter(({ name }) => scope.services?.includes(name) ?? true) };
+  const isDefault = rootsOf(scope).some((root) => DEFAULT_ROOTS.includes(root));
+  const isInScope = ({ name, total }: ServiceStatus): boolean =>
+    (scope.services?.includes(name) ?? true) && (isDefault || total > 0);
+  return { records, nodes, services: services.filter(isInScope) };
 }
 
 export async function readFleet(context: Context, scope: Scope): Promise<Snapshot> {

@@ -2,7 +2,7 @@
 import { groupBy } from '../../model/fleet/group.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
-import { checkRendered } from '../../model/fleet/rendered.ts';
+import { checkRendered, listUnusable } from '../../model/fleet/rendered.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 import type { View } from './read-fleet.ts';
@@ -16,6 +16,8 @@ export interface RenderedFile {
   /** A `failed` file may still succeed. Waiting does not help one that is `unconfirmed`. */
   readonly state: 'applied' | 'pending' | 'failed' | 'unconfirmed';
   readonly reason?: string;
+  /** The unhealthy or drained instances that its template has selected; with `removedIds`, only those. */
+  readonly unusable?: readonly string[];
 }
 
 /** The valid records of a service in all layouts. */
@@ -36,8 +38,10 @@ export function listRenderedFiles(view: View, service: string, removedIds?: read
     const rendered = checkRendered(record, service, instances, removedIds);
     if (rendered.state === 'unused') return [];
     const isUnreported = rendered.state === 'failed' && record.services === undefined;
+    const unusable = listUnusable(record, service).filter((id) => removedIds?.includes(id) ?? true);
     return {
       node,
+      ...(unusable.length > 0 && { unusable }),
       path: record.dest ?? record.resource,
       ...rendered,
       state: isUnreported ? 'unconfirmed' : rendered.state,

@@ -15,7 +15,7 @@ export async function selectInstances(
   name: string,
   ids: readonly string[],
   flags: SelectFlags,
-): Promise<readonly InstanceStatus[]> {
+): Promise<{ service: ServiceStatus; targets: readonly InstanceStatus[] }> {
   const { node, all, prefix } = flags;
   checkNames(name, ...ids);
   if ([ids.length > 0, node !== undefined, all].filter(Boolean).length !== 1) {
@@ -28,9 +28,9 @@ export async function selectInstances(
     optional: ['failures', 'markers', 'nodes'],
   });
   const service = await findService(context, view, name, flags);
-  if (ids.length > 0) return [...new Set(ids)].map((id) => findInstance(service, id));
+  if (ids.length > 0) return { service, targets: [...new Set(ids)].map((id) => findInstance(service, id)) };
   const selected = service.instances.filter((instance) => node === undefined || instance.node === node);
-  if (selected.length > 0) return selected;
+  if (selected.length > 0) return { service, targets: selected };
   if (node === undefined) throw new CommandError(`service ${quote(name)} has no instances`);
   const nodes = service.instances.flatMap((instance) => instance.node ?? []);
   throw notFound(`service ${quote(name)} has no instance on node ${quote(node)}`, node, nodes, `service get ${name}`);

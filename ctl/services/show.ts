@@ -1,16 +1,26 @@
 /** service list and service get. */
 import { type InstanceStatus, STATE_LABELS } from '../../model/fleet/instance-status.ts';
-import { type LostInstances, type ServiceStatus, summarizeService } from '../../model/fleet/service-status.ts';
+import {
+  buildServiceStatus,
+  type LostInstances,
+  type ServiceStatus,
+  summarizeService,
+} from '../../model/fleet/service-status.ts';
 import type { Context } from '../context.ts';
 import { type Column, printColumns, printText } from '../output/columns.ts';
 import { addHistory } from './history.ts';
 import { findService, type PrefixFlags, readFleet, type Scope } from './read-fleet.ts';
-import { checkNames, count, formatAge, isJson } from './wording.ts';
+import { checkNames, count, formatAge, isJson, listNames, quote } from './wording.ts';
+
+export interface ShowFlags extends PrefixFlags {
+  readonly tag?: string;
+}
 
 const SERVICE_COLUMNS: readonly Column<ServiceStatus>[] = [
   { title: 'SERVICE', cell: ({ name }) => name },
   { title: 'HEALTHY', cell: ({ healthy, total }) => `${healthy}/${total}` },
   { title: 'STATUS', cell: summarizeService },
+  { title: 'TAGS', cell: (service) => listTags(service).join(','), isOptional: true },
 ];
 
 const INSTANCE_COLUMNS: readonly Column<InstanceStatus>[] = [
@@ -25,44 +35,61 @@ const INSTANCE_COLUMNS: readonly Column<InstanceStatus>[] = [
   { title: 'DETAIL', cell: ({ detail }) => detail },
 ];
 
+const listTags = ({ instances }: ServiceStatus): string[] => [...new Set(instances.flatMap(({ tags }) => tags))].sort();
+
+/** The tags of lost instances are unknown. */
+function filterByTag(service: ServiceStatus, tag: string | undefined): ServiceStatus {
+  if (tag === undefined) return service;
+  const instances = service.instances.filter(({ tags }) => tags.includes(tag));
+  return buildServiceStatus(service.name, instances, [], service.usedBy);
+}
+
+/** Every command that shows health reads the same sources as the console, so that they all agree. */
+export const STATUS_SOURCES = ['failures', 'overrides', 'markers', 'nodes', 'files'] as const;
+
 /** Everything that is known about the instances of one service. */
 export function serviceScope(name: string, { prefix }: PrefixFlags): Scope {
   checkNames(name);
-  return { prefix, services: [name], required: ['instances'], optional: ['failures', 'overrides', 'markers', 'nodes'] };
+  return { prefix, services: [name], required: ['instances'], optional: STATUS_SOURCES };
 }
 
-export async function listServices(context: Context, { prefix }: PrefixFlags): Promise<void> {
+export async function listServices(context: Context, { prefix, tag }: ShowFlags): Promise<void> {
   const json = isJson(context);
-  // Node records count the expired instances, so the markers, one for each instance, need not be read.
-  const { services } = await readFleet(context, {
-    prefix,
-    required: ['instances'],
-    optional: ['failures', 'overrides', 'nodes'],
-  });
+  const view = await readFleet(context, { prefix, required: ['instances'], optional: STATUS_SOURCES });
+  const services = view.services
+    .map((service) => filterByTag(service, tag))
+    .filter(({ total }) => tag === undefined || total > 0);
   if (json) context.print(JSON.stringify(services.map(serviceJson)));
-  else if (services.length === 0) context.print('No services are registered.');
+  else if (services.length === 0)
+    context.print(tag === undefined ? 'No services are registered.' : `No instances have the tag ${quote(tag)}.`);
   else printColumns(context, SERVICE_COLUMNS, services);
 }
 
-export async function getService(context: Context, name: string, flags: PrefixFlags): Promise<void> {
+export async function getService(context: Context, name: string, flags: ShowFlags): Promise<void> {
   const json = isJson(context);
   const view = await readFleet(context, serviceScope(name, flags));
-  const service = await findService(context, view, name, flags);
+  const found = await findService(context, view, name, flags);
+  const service = filterByTag(found, flags.tag);
   const instances = await addHistory(context, view, service.instances);
   if (json) {
     context.print(JSON.stringify({ ...serviceJson(service), instances: instances.map(instanceJson) }));
     return;
   }
   if (instances.length > 0) printColumns(context, INSTANCE_COLUMNS, instances);
+  else if (found.total === 0) printText(context, describeMissing(found));
+  else if (flags.tag !== undefined) printText(context, `${name} has no instances with the tag ${quote(flags.tag)}.`);
   for (const lost of service.lost) printText(context, describeLost(lost));
 }
+
+export const describeMissing = ({ name, usedBy }: ServiceStatus): string =>
+  `${name} has no instances, but templates on ${listNames(usedBy)} use it. Start the application, or correct the name.`;
 
 export const describeLost = (lost: LostInstances): string =>
   `Node ${lost.node} is unreachable and had ${count(lost.count, 'unlisted instance')}.`;
 
 export function serviceJson(service: ServiceStatus): object {
-  const { name, healthy, total, lost } = service;
-  return { name, healthy, total, status: summarizeService(service), lost };
+  const { name, healthy, total, lost, usedBy } = service;
+  return { name, healthy, total, status: summarizeService(service), tags: listTags(service), lost, usedBy };
 }
 
 export function instanceJson(status: InstanceStatus): object {

@@ -1,4 +1,5 @@
 /** service wait: blocks a deploy script until a service is healthy and, on request, rendered. */
+import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import type { Context } from '../context.ts';
 import { printText } from '../output/columns.ts';
 import type { PrefixFlags, Scope } from './read-fleet.ts';
@@ -26,7 +27,9 @@ export async function waitForService(context: Context, name: string, flags: Wait
   const files = await waitUntil(context, scope, flags.timeout ?? WAIT_TIMEOUT_MS, (view) => {
     const { instances = [] } = view.services[0] ?? {};
     healthy = instances.filter(({ state, isOverridePending }) => state === 'up' && !isOverridePending).length;
-    const pending = healthy < flags.healthy ? `${describe()}, expected at least ${flags.healthy}` : undefined;
+    let pending: string | undefined;
+    if (healthy < flags.healthy) pending = `${describe()}, expected at least ${flags.healthy}`;
+    else if (flags.healthy > 0 && hasOnlyZeroWeights(instances)) pending = `${describe()}, but all weights are 0`;
     if (flags.rendered) return judgeFiles(listRenderedFiles(view, name), [name], pending);
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });

@@ -28,7 +28,9 @@ export async function watchService(context: Context, name: string, flags: Prefix
     }
     for (const [id, before] of known) {
       if (current.has(id)) continue;
-      const detail = explainRemoval(before, marked.delete(id));
+      const wasMarked = marked.delete(id);
+      const isMarked = view.records.some((part) => part.kind === 'marker' && part.id === id);
+      const detail = isMarked ? 'expired' : explainRemoval(before, wasMarked);
       print(
         { ...instanceJson(before), state: 'removed', inUse: false, since: undefined, detail },
         `${id}  removed: ${detail}`,
@@ -38,7 +40,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
     known = current;
   };
   const first = await readFleet(context, scope);
-  if (first.services.length === 0) context.warn(`Warning: service ${quote(name)} has no instances yet`);
+  if (!first.services[0]?.total) context.warn(`Warning: service ${quote(name)} has no instances yet`);
   printChanges(first);
   for await (const view of followFleet(context, scope, first.prefixes, context.io.signal)) printChanges(view);
 }

@@ -1,12 +1,14 @@
 /** The services and nodes that a set of keys describes. The command line and the console both show this. */
 import { append, compareNames } from './group.ts';
 import type { InstanceHold, InstanceStatus } from './instance-status.ts';
+import { EVERY_SERVICE } from './node-record.ts';
 import { buildNodeStatus, isRegistered, type NodeStatus, readProcesses } from './node-status.ts';
-import { type FleetRecord, type InstancePart, isInstancePart, type NodePart } from './records.ts';
+import { type FleetRecord, type InstancePart, isInstancePart, type NodePart, readWriterNode } from './records.ts';
+import { listNamedServices } from './rendered.ts';
 import { buildInstances, buildServiceStatus, type LostInstances, type ServiceStatus } from './service-status.ts';
 
 export interface Fleet {
-  /** Sorted by name, like `nodes`. Includes services without a healthy instance. */
+  /** Sorted by name, like `nodes`. Includes services without any instance if a renderer asks for them by name. */
   readonly services: readonly ServiceStatus[];
   readonly nodes: readonly NodeStatus[];
 }
@@ -22,16 +24,54 @@ export function buildFleet(records: Iterable<FleetRecord>, build = buildInstance
   const holds = collectHolds(nodeParts);
   const instances = new Map<string, readonly InstanceStatus[]>();
   for (const name of new Set([...serviceParts.keys(), ...holds.keys()])) {
-    const built = build(name, serviceParts.get(name) ?? [], holds.get(name));
+    const parts = dropSupersededMarkers(serviceParts.get(name) ?? [], nodeParts, holds.get(name));
+    const built = build(name, parts, holds.get(name));
     if (built.length > 0) instances.set(name, built);
   }
   const nodes = buildNodes(nodeParts, instances.values());
   const lost = new Map<string, LostInstances[]>();
   for (const node of nodes) for (const [name, count] of node.lost) append(lost, name, { node: node.name, count });
-  const services = [...new Set([...instances.keys(), ...lost.keys()])]
+  const users = collectUsers(nodeParts);
+  // With `--prefix /services/prod`, a template reads the directory `prod`, which is not a service.
+  for (const name of serviceParts.keys()) if (name.includes('/')) users.delete(name.slice(0, name.indexOf('/')));
+  const services = [...new Set([...instances.keys(), ...lost.keys(), ...users.keys()])]
     .sort(compareNames)
-    .map((name) => buildServiceStatus(name, instances.get(name) ?? [], lost.get(name)));
+    .map((name) => buildServiceStatus(name, instances.get(name) ?? [], lost.get(name), users.get(name)));
   return { services, nodes };
+}
+
+/**
+ * The successor of a killed `exec` takes over its node record, but not the marker of an instance with another ID. Such a
+ * marker therefore proves an expiry only while the node has an unreachable process with that service.
+ */
+function dropSupersededMarkers(
+  parts: readonly InstancePart[],
+  nodeParts: ReadonlyMap<string, readonly NodePart[]>,
+  holds: ReadonlyMap<string, unknown> | undefined,
+): InstancePart[] {
+  const described = new Set(parts.flatMap(({ kind, id }) => (kind === 'marker' ? [] : id)));
+  return parts.filter((part) => {
+    if (part.kind !== 'marker' || described.has(part.id) || holds?.has(part.id)) return true;
+    const node = readWriterNode(part.writer);
+    if (node === undefined || part.writer !== `${node}/${part.name}/${part.id}`) return true;
+    return readProcesses(nodeParts.get(node) ?? []).some(
+      ({ state, services }) => state === 'unreachable' && Object.hasOwn(services, part.name),
+    );
+  });
+}
+
+/** The nodes whose renderers ask for a service by name, by service. */
+function collectUsers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<string, string[]> {
+  const users = new Map<string, string[]>();
+  for (const [node, parts] of nodeParts) {
+    const names = new Set([
+      ...readProcesses(parts).flatMap(({ state, uses }) => (state === 'alive' ? uses : [])),
+      ...parts.flatMap((part) => (part.kind === 'file' && part.record ? listNamedServices(part.record) : [])),
+    ]);
+    names.delete(EVERY_SERVICE);
+    for (const name of names) append(users, name, node);
+  }
+  return users;
 }
 
 /** By service and ID. */

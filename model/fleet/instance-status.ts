@@ -12,7 +12,7 @@ import {
 } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { Override } from '../services/override.ts';
-import type { InstancePart } from './records.ts';
+import { type InstancePart, readWriterNode } from './records.ts';
 
 /**
  * - `invalid`: the instance has keys, but no output can read any of them;
@@ -90,7 +90,7 @@ export function buildInstanceStatus(
   const status = {
     name,
     id,
-    node: instance?.node ?? (failure?.agent || undefined) ?? readNodeFromId(id),
+    node: instance?.node ?? (failure?.agent || undefined) ?? readNodeFromId(id) ?? facts.writerNode,
     address: instance === undefined ? failure?.address || undefined : formatEndpoint(instance),
     addresses,
     zone: attrs.zone ?? failure?.zone,
@@ -122,6 +122,7 @@ interface Facts {
   failure?: FailureRecord;
   override: Override;
   isMarked: boolean;
+  writerNode?: string | undefined;
 }
 
 function collectFacts(parts: readonly InstancePart[]): Facts {
@@ -129,6 +130,7 @@ function collectFacts(parts: readonly InstancePart[]): Facts {
   for (const part of parts) {
     if (part.kind === 'marker') {
       facts.isMarked = true;
+      facts.writerNode = readWriterNode(part.writer);
       continue;
     }
     const { kind, record, key } = part;

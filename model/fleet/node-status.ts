@@ -24,8 +24,10 @@ export interface NodeStatus {
   readonly state: NodeState;
   readonly runs: readonly NodeRole[];
   readonly versions: readonly string[];
-  /** The number of its instances that are registered now, in any state. */
+  /** The number of its instances in any state, including those that its agents write under other prefixes. */
   readonly instances: number;
+  /** The number of its instances that an override drains. */
+  readonly draining: number;
   /** The number of instances that its unreachable processes had. */
   readonly hadInstances: number;
   /** The instances of its unreachable processes that are no longer listed, by service. */
@@ -64,7 +66,11 @@ export function buildNodeStatus(
     state: vanished.length > 0 ? 'unreachable' : isKnown ? 'alive' : 'unknown',
     runs: [...runs].sort(),
     versions: [...new Set([...alive, ...vanished].map(({ version }) => version))].sort(),
-    instances: registered.length,
+    instances: Math.max(
+      registered.length,
+      alive.reduce((sum, process) => sum + process.instances, 0),
+    ),
+    draining: instances.filter(({ override }) => override.state === 'draining').length,
     hadInstances: vanished.reduce((sum, { instances: had }) => sum + had, 0),
     lost: countMissing(processes, instances),
     stale: alive.flatMap(({ stale }) => stale),

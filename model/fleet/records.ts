@@ -24,7 +24,7 @@ export type InstancePart = Stored & { readonly name: string; readonly id: string
     | { readonly kind: 'instance'; readonly record: InstanceRecord | InvalidRecord }
     | { readonly kind: 'override'; readonly record: Override | InvalidRecord }
     | { readonly kind: 'failure'; readonly record: FailureRecord }
-    | { readonly kind: 'marker' }
+    | { readonly kind: 'marker'; readonly writer: string }
   );
 
 /** A key about one node. */
@@ -37,6 +37,10 @@ export type NodePart = Stored & { readonly node: string } & (
 export type FleetRecord = InstancePart | NodePart;
 
 export const isInstancePart = (record: FleetRecord): record is InstancePart => 'id' in record;
+
+/** An agent writes markers as `<node>`, `exec` as `<node>/<name>/<id>`, and `client.register` as `program/<name>/<id>`. */
+export const readWriterNode = (writer: string): string | undefined =>
+  writer.startsWith('program/') ? undefined : writer.split('/', 1)[0];
 
 /** `roots` are the prefixes of the layouts, with trailing slashes. Returns undefined for a key that says nothing. */
 export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAULT_ROOTS): FleetRecord | undefined {
@@ -58,8 +62,8 @@ export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAUL
   if (root === MARKERS_PREFIX) {
     const marker = readMarker(value);
     // An instance under another prefix is never listed here, and must not look expired.
-    const isListed = !(marker instanceof InvalidRecord) && roots.some((each) => Object.hasOwn(marker.leases, each));
-    return isListed ? { kind: 'marker', key, lease, name, id } : undefined;
+    if (marker instanceof InvalidRecord || !roots.some((each) => Object.hasOwn(marker.leases, each))) return undefined;
+    return { kind: 'marker', key, lease, name, id, writer: marker.writer };
   }
   return { kind: 'instance', key, lease, name, id, record: readInstance(key.slice(root.length), value) };
 }

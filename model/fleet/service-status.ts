@@ -17,6 +17,8 @@ export interface ServiceStatus {
   readonly healthy: number;
   /** Includes the lost instances. */
   readonly total: number;
+  /** The nodes whose renderers ask for the service by name. */
+  readonly usedBy: readonly string[];
 }
 
 /** `parts` and `holds`, which are by ID, belong to the service `name`. */
@@ -36,9 +38,23 @@ export function buildServiceStatus(
   name: string,
   instances: readonly InstanceStatus[],
   lost: readonly LostInstances[] = [],
+  usedBy: readonly string[] = [],
 ): ServiceStatus {
   const healthy = instances.filter(({ state }) => state === 'up').length;
-  return { name, instances, lost, healthy, total: lost.reduce((sum, { count }) => sum + count, instances.length) };
+  return {
+    name,
+    instances,
+    lost,
+    usedBy,
+    healthy,
+    total: lost.reduce((sum, { count }) => sum + count, instances.length),
+  };
+}
+
+/** Whether load balancers that use weights have nowhere to send traffic, although instances are in use. */
+export function hasOnlyZeroWeights(instances: readonly Pick<InstanceStatus, 'isInUse' | 'weight'>[]): boolean {
+  const inUse = instances.filter(({ isInUse }) => isInUse);
+  return inUse.length > 0 && inUse.every(({ weight }) => weight === 0);
 }
 
 const PHRASES: readonly (readonly [InstanceState, string])[] = [
@@ -52,12 +68,14 @@ const PHRASES: readonly (readonly [InstanceState, string])[] = [
 ];
 
 /** Returns `healthy`, or a summary such as `1 unhealthy, 2 in maintenance`. */
-export function summarizeService({ instances, healthy, total }: ServiceStatus): string {
+export function summarizeService({ instances, total }: ServiceStatus): string {
   if (total === 0) return 'no instances';
-  if (healthy === total) return 'healthy';
   const byState = groupBy(instances, ({ state }) => state);
-  const counts = PHRASES.map(([state, phrase]) => [byState.get(state)?.length ?? 0, phrase] as const);
-  return [...counts, [total - instances.length, 'unreachable'] as const]
-    .flatMap(([count, phrase]) => (count === 0 ? [] : `${count} ${phrase}`))
-    .join(', ');
+  const phrases = PHRASES.flatMap(([state, phrase]) => {
+    const lost = state === 'expired' ? total - instances.length : 0;
+    const count = (byState.get(state)?.length ?? 0) + lost;
+    return count === 0 ? [] : `${count} ${phrase}`;
+  });
+  if (hasOnlyZeroWeights(instances)) phrases.push('no traffic (all weights are 0)');
+  return phrases.join(', ') || 'healthy';
 }

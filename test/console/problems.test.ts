@@ -1,4 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
+import { processKeys } from '../fleet/keys.ts';
 
 /** What the console says is wrong, from the pairs that agents and renderers have written. */
 
@@ -78,6 +79,18 @@ it('finds nothing wrong with a service that works', () => {
   store(registered, { '/catalog/geo/h1:geo:80': instance(), '/services/geo/h1:geo:80': '10.0.0.7:80' });
   expect(problems.value).toEqual([]);
   expect(services.value).toMatchObject([{ name: 'geo', instances: [{ node: 'h1', address: '10.0.0.7:80' }] }]);
+});
+
+it('reports a service that a renderer uses and that has no instances', () => {
+  store(nodeRecords, processKeys('lb', { role: 'renderer', uses: ['geo'] }));
+  expect(problems.value).toMatchObject([
+    { level: 'bad', title: 'geo has no instances', why: 'Templates on lb use it.' },
+  ]);
+});
+
+it('reports a service whose weights are all 0', () => {
+  store(registered, { '/catalog/geo/a': instance({ weight: 0 }), '/catalog/geo/b': instance({ weight: 0 }) });
+  expect(problems.value).toMatchObject([{ level: 'bad', title: 'geo receives no traffic' }]);
 });
 
 it('says since when a service is down, and why', () => {

@@ -95,7 +95,7 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       ]);
       await site.until('service get db', /primary +app-1 .* unhealthy +\d+s +.*(?:refused|REFUSED)/);
       expect(await ok('service list')).toBe(
-        'SERVICE  HEALTHY  STATUS\ndb       0/1      1 unhealthy\nweb      2/2      healthy\n',
+        'SERVICE  HEALTHY  STATUS       TAGS\ndb       0/1      1 unhealthy\nweb      2/2      healthy      blue\n',
       );
       expect(await ok('service get web')).toMatch(
         /^app-1:web:81 +app-1 +127.0.0.1:81 +a +2 +healthy +(?:\d+s +)?blue$/m,
@@ -148,7 +148,8 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
         /timed out.*nginx.conf on lb-1: check[\s\S]*override is saved/,
       );
       await ok('node resume app-1');
-      expect(await ok('service list')).toMatch(/db +0\/1 +1 in maintenance\nweb +2\/2/);
+      await ok('service resume web --node app-1');
+      expect(await ok('service list')).toMatch(/db +0\/1 +1 in maintenance.*\nweb +2\/2/);
 
       // A renderer whose reports have expired must not be overlooked.
       await put(site, processKeys('lb-3', { role: 'renderer', uses: ['web'] }, false));
@@ -230,9 +231,11 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
 
         expect(await ok('service forget web')).toBe(`Forgot "app-1:web:${port}".\n`);
         await eventually('the release', () => site.read('lb-1/nginx.conf') === '');
-        await site.until('service list', /web +0\/1 +1 unreachable/);
+        await site.until('service list', /web +0\/1 +1 expired/);
         await ok('node forget app-1');
-        expect(await ok('failing')).toBe('No failing services reported.\n');
+        expect((await site.ctl('failing')).stdout).toBe(
+          'web on lb-1\n  no instances, but a template uses the service\n',
+        );
         expect(old.warnings).toEqual([expect.stringContaining('cannot report this node')]);
         watching.abort();
         expect((await Promise.all(watches)).map(({ code }) => code)).toEqual([5, 5]);

@@ -44,6 +44,12 @@ describe('services', () => {
     ]);
   });
 
+  it('does not report a directory of other keys as a service without instances', () => {
+    const renderer = processKeys('lb', { role: 'renderer', uses: ['prod', 'web'] });
+    const names = fleetOf(renderer, { '/services/prod/api/a': '10.0.0.1:80' }).services.map(({ name }) => name);
+    expect(names).toEqual(['prod/api', 'web']);
+  });
+
   it('takes the node from the record, or else from a default ID', () => {
     const { services } = fleetOf(instanceKeys('web', 'a', { id: 'custom' }), {
       '/services/web/old:web:80': '10.0.0.2:80',
@@ -69,8 +75,8 @@ describe('services', () => {
       marker('web/a:web:2'),
       marker('web/a:web:4', {}),
     ];
-    expect(summaries(...keys, processKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 1 expired, 1 unreachable']);
-    expect(summaries(...keys, processKeys('lb', { holds }, false))).toEqual(['web 0/3 2 expired, 1 unreachable']);
+    expect(summaries(...keys, processKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 2 expired']);
+    expect(summaries(...keys, processKeys('lb', { holds }, false))).toEqual(['web 0/3 3 expired']);
   });
 });
 
@@ -80,7 +86,7 @@ describe('nodes', () => {
   it('reports a node as unreachable if one of its processes has vanished', () => {
     const keys = [instanceKeys('web', 'a'), processKeys('a', had), processKeys('a', had, false, 'second')];
     expect(fleetOf(...keys).nodes).toMatchObject([{ state: 'unreachable', instances: 1, hadInstances: 1 }]);
-    expect(summaries(...keys)).toEqual(['web 1/2 1 unreachable']);
+    expect(summaries(...keys)).toEqual(['web 1/2 1 expired']);
   });
 
   it('does not guess the state of an agent without a record, even after a downgrade', () => {

@@ -124,7 +124,7 @@ function Group({
 }
 
 function UnlikeRow({ entry, isOpen }: { entry: Unlike; isOpen: boolean }): JSX.Element {
-  const isBroken = entry.kind === 'down' || entry.kind === 'gone';
+  const isBroken = entry.kind === 'down' || entry.kind === 'gone' || entry.kind === 'weightless';
   return (
     <Row service={entry.service} isOpen={isOpen} isBroken={isBroken}>
       <Said phrase={sentenceOf(entry, overrideAuthors.value)} />

@@ -2,7 +2,9 @@
  * What sets a service apart from the others, one sentence for each, and what all the others have in common. What most
  * services share is nothing to tell: on a single host, each of them has one instance.
  */
+
 import { computed } from '@preact/signals';
+import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import { moment, type Phrase, phrase } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
 import { countIn, countUnreachable, type Instance, isFlapping, type Service, services } from '../../fleet/services.ts';
@@ -14,6 +16,7 @@ import { summarizeFailures } from './check-summary.ts';
 const KINDS = [
   'down',
   'gone',
+  'weightless',
   'held',
   'fails',
   'expired',
@@ -97,6 +100,7 @@ function kindOf(service: Service): Kind | undefined {
   const { instances, total } = service;
   if (total === 0) return 'gone';
   const has = (...states: readonly string[]) => instances.some(({ state }) => states.includes(state));
+  if (hasOnlyZeroWeights(instances)) return 'weightless';
   if (has('held')) return 'held';
   if (has('failing')) return has('up') ? 'fails' : 'down';
   if (countUnreachable(service) > 0) return 'expired';
@@ -140,6 +144,8 @@ export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<stri
       return goneAt === undefined
         ? phrase(t('*No instances*'))
         : phrase(t('*No instances* since {time}'), { time: moment(goneAt) });
+    case 'weightless':
+      return phrase(t('*All weights are 0*'));
     case 'down':
     case 'fails':
       return failing(service, kind === 'down');

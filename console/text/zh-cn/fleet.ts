@@ -22,6 +22,10 @@ export const fleet: Readonly<Record<string, string>> = {
   '*{name} has been unreachable* since {time}': '*{name} 自 {time} 起不可达*',
   'The cluster still has quorum: {n} of {all} members are reachable ({needed} required).':
     '集群仍满足法定人数：{all} 个成员中有 {n} 个可达（至少需要 {needed} 个）。',
+  '*{name} receives no traffic*': '*{name} 没有流量*',
+  'All weights are 0.': '所有权重均为 0。',
+  '*All weights are 0*': '*所有权重均为 0*',
+  'Templates on {nodes} use it.': '{nodes} 上的模板正在使用该服务。',
   '*{name} has no instances*': '*{name} 没有实例*',
   '*{name} has had no instances* since {time}': '*{name} 自 {time} 起没有实例*',
   '*{name} is flapping*': '*{name} 状态抖动*',

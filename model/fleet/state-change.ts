@@ -1,0 +1,37 @@
+/** Finds the write that set the state of an override, which a later weight change hides. */
+import { InvalidRecord } from '../invalid-record.ts';
+import { type Override, readOverride } from '../services/override.ts';
+
+/** Limit on the earlier versions that are read for one override. */
+const VERSIONS_MAX = 20;
+
+export interface OverrideVersion {
+  readonly value: string;
+  readonly modRevision: number;
+  readonly version: number;
+}
+
+function parse({ value }: OverrideVersion): Override {
+  const override = readOverride(value);
+  return override instanceof InvalidRecord ? {} : override;
+}
+
+/**
+ * Returns the revision of that write, or undefined if the history no longer tells. `readAt` returns undefined for a
+ * compacted revision.
+ */
+export async function findStateRevision(
+  current: OverrideVersion,
+  readAt: (revision: number) => Promise<OverrideVersion | undefined>,
+): Promise<number | undefined> {
+  let later = current;
+  for (let read = 0; read < VERSIONS_MAX; read++) {
+    const { state, weight } = parse(later);
+    if (later.version === 1 || state === undefined) return later.modRevision;
+    const earlier = await readAt(later.modRevision - 1);
+    if (earlier === undefined) return weight === undefined ? later.modRevision : undefined;
+    if (parse(earlier).state !== state) return later.modRevision;
+    later = earlier;
+  }
+  return undefined;
+}

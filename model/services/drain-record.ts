@@ -1,0 +1,37 @@
+/**
+ * Which commands have drained an instance, so that each `resume` undoes only its own drain. The override cannot hold this,
+ * because agents of 0.2.0 reject additional fields. Only rosterctl reads these records.
+ */
+import { isString, objectOf } from '../json.ts';
+import type { OverrideState } from './override.ts';
+
+/** Followed by `<name>/<id>`. */
+export const DRAINS_PREFIX = '/_roster/drains/';
+
+/** The reasons for which an instance is out of use. */
+export interface Withdrawal {
+  readonly isMaintenance?: boolean | undefined;
+  readonly isServiceDrain?: boolean | undefined;
+  /** The node whose drain includes the instance. */
+  readonly node?: string | undefined;
+}
+
+export function toOverrideState({ isMaintenance, isServiceDrain, node }: Withdrawal): OverrideState | undefined {
+  if (isMaintenance) return 'maintenance';
+  return isServiceDrain || node !== undefined ? 'draining' : undefined;
+}
+
+/** The override's `state` wins over a record that contradicts it, because other programs change only the override. */
+export function readWithdrawal(state: OverrideState | undefined, text = '{}'): Withdrawal {
+  const { state: recorded, service, node } = objectOf(text);
+  const isMaintenance = state === 'maintenance';
+  if (state === undefined || recorded !== state) return { isMaintenance, isServiceDrain: state === 'draining' };
+  return { isMaintenance, isServiceDrain: service === true, node: isString(node) ? node : undefined };
+}
+
+/** Returns undefined if the override alone says everything. */
+export function writeWithdrawal(withdrawal: Withdrawal): string | undefined {
+  const { isMaintenance, isServiceDrain, node } = withdrawal;
+  if (node === undefined && !(isMaintenance && isServiceDrain)) return undefined;
+  return JSON.stringify({ state: toOverrideState(withdrawal), service: isServiceDrain || undefined, node });
+}
