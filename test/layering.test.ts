@@ -219,7 +219,7 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   // The pages run in a browser.
-  console: ['model', 'lib/formats/toml.ts'],
+  console: ['model', 'lib/formats/toml.ts', 'lib/formats/schema'],
 
   'server/programs/service-manager': [],
   'server/programs/init': ['server/config', 'lib/flags', 'core'],
@@ -496,7 +496,12 @@ describe('layering', () => {
     const readers = files.filter((path) =>
       /(?:from |\()'(?:yaml|smol-toml)'/.test(readFileSync(join(root, path), 'utf8')),
     );
-    expect(readers).toEqual(['lib/formats/toml.ts', 'lib/formats/yaml.ts']);
+    expect(readers).toEqual([
+      'lib/formats/toml.ts',
+      'lib/formats/yaml-package.browser.ts',
+      'lib/formats/yaml-package.ts',
+      'lib/formats/yaml.ts',
+    ]);
   });
 
   it('core knows no clock, no chance, no process, no package', () => {

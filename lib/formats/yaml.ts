@@ -2,11 +2,11 @@
  * Reads the YAML that people write, for all programs. The package's parser is recursive, and Node cannot always recover
  * from the end of the stack. The depth is therefore checked before the recursive part.
  */
-import { createRequire } from 'node:module';
 import type { Alias, CST, Document, Node, Pair, ParseOptions, Scalar, SchemaOptions, YAMLMap, YAMLSeq } from 'yaml';
 import { DEPTH_MAX, TOO_DEEP } from './depth.ts';
 import { FormatError, lineAt } from './format-error.ts';
 import { invisibleCharacters } from './invisible.ts';
+import { loadYaml } from './yaml-package.ts';
 
 /** Limit on the maps, lists and values that the aliases of a document stand for. */
 export const ALIASED_MAX = 500_000;
@@ -24,16 +24,13 @@ export interface YamlDocument {
   lineOf(path: readonly string[]): number;
 }
 
-/** Loaded on demand, because most starts read no YAML. */
-const load = () => createRequire(import.meta.url)('yaml') as typeof import('yaml');
-
 const offsetOf = (node: Node | null | undefined): number => node?.range?.[0] ?? 0;
 
 /** Reads the documents one by one; a text without content has none. Throws {@link FormatError}. */
 export function* parseYaml(text: string, options: YamlOptions = {}): Generator<YamlDocument, void> {
   const { duplicates, ...schema } = options;
   // The package's own check for duplicates takes quadratic time.
-  const composer = new (load().Composer)({ ...schema, uniqueKeys: false, logLevel: 'error' });
+  const composer = new (loadYaml().Composer)({ ...schema, uniqueKeys: false, logLevel: 'error' });
   for (const document of composer.compose(tokensOf(text))) {
     const [error] = document.errors;
     if (error !== undefined) throw new FormatError(error.message, text, error.pos[0]);
@@ -57,14 +54,14 @@ function dataOf(document: Document, text: string): unknown {
 
 /** The node of a name; `path` has the names of the maps around it, and the name itself. */
 function nameAt(node: Node | null, [name, ...rest]: readonly string[]): Node | undefined {
-  const { isMap, isScalar } = load();
+  const { isMap, isScalar } = loadYaml();
   if (!isMap<Node, Node | null>(node)) return undefined;
   const pair = node.items.find(({ key }) => isScalar(key) && key.value === name);
   return pair === undefined || rest.length === 0 ? pair?.key : nameAt(pair.value, rest);
 }
 
 function* tokensOf(text: string): Generator<CST.Token, void> {
-  const { Lexer, Parser } = load();
+  const { Lexer, Parser } = loadYaml();
   const parser = new Parser();
   for (const lexeme of new Lexer().lex(text)) {
     yield* parser.next(lexeme);
@@ -89,7 +86,7 @@ const SCALAR: Extent = { depth: 0, size: 1 };
 
 /** Checks what the package does not, or only in quadratic time, and lets names keep their text. */
 class Checks {
-  readonly #yaml = load();
+  readonly #yaml = loadYaml();
   readonly #text: string;
   readonly #uniqueNames: boolean;
   /** An anchor is missing until the end of its own content. */

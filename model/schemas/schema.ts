@@ -34,11 +34,21 @@ export function validateSchemaPrefix(prefix: string): string | undefined {
   return undefined;
 }
 
-/** Only the schema with the longest matching prefix applies. Each of `prefixes` ends with a slash. */
+/** `/config/web,prod/port` overrides `/config/web/port`, also under a label. Other keys stay as they are. */
+export const stripProfile = (key: string): string =>
+  key.includes(',') ? key.replace(/^(\/config\/(?:[^/,]+\/)?[^/,]+),[^/]*\//, '$1/') : key;
+
+/** The rest of a key after the prefix of its schema. */
+export const sliceSchemaName = (key: string, prefix: string): string =>
+  (key.startsWith(prefix) ? key : stripProfile(key)).slice(prefix.length);
+
+/** Only the schema with the longest matching prefix applies, which for a profile may be that of its application. */
 export function findSchemaPrefix(key: string, prefixes: PrefixSet): string | undefined {
+  const hasProfile = stripProfile(key) !== key;
   for (let at = key.lastIndexOf('/', PREFIX_BYTES_MAX - 1); at >= 0; at = key.lastIndexOf('/', at - 1)) {
     const prefix = key.slice(0, at + 1);
     if (prefixes.has(prefix)) return prefix;
+    if (hasProfile && prefixes.has(stripProfile(prefix))) return stripProfile(prefix);
     if (at === 0) break;
   }
   return undefined;

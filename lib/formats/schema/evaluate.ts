@@ -1,34 +1,50 @@
 /**
- * Applies a schema to one key. The folders of the key are objects of which one member is known, and its value is read
- * as the type that the schema asks for. Only what is certainly wrong is a misfit.
+ * Applies a schema to one key, or to all keys of a release. The folders of one key are objects of which one member is
+ * known. A value is read as the type that the schema asks for. Only what is certainly wrong is a misfit.
  */
 import { similarNames } from '../../../core/util/similar-names.ts';
 import { isObject } from '../json.ts';
-import type { Keywords, Rules } from './keywords.ts';
+import type { Keywords, Rules, Type } from './keywords.ts';
 import { declaredTypes, readingOf, type StoredValue, TYPE_WORDS, typeOf, wantedTypes } from './readings.ts';
 import { countRule, numberRule, stringRule } from './scalars.ts';
 import type { Schema } from './schema.ts';
+import { findRespelled, foldName } from './spellings.ts';
 import { all, isMisfit, misfit, some, type Verdict, within, wrongType } from './verdict.ts';
+
+/** All keys of a folder. */
+export interface WholeFolder {
+  readonly children: ReadonlyMap<string, WholeFolder | StoredValue>;
+  /** Names that exist, but whose content is checked elsewhere, such as those of a lower layer. */
+  readonly external: ReadonlySet<string>;
+}
+
+const isWholeFolder = (subject: unknown): subject is WholeFolder =>
+  isObject(subject) && subject.children instanceof Map;
 
 /** The rest of a key: at least one name, then the value. */
 export class KeyPath {
   readonly names: readonly string[];
-  readonly value: StoredValue;
+  readonly value: StoredValue | WholeFolder;
+  /** The names are only another reading of the key, so that nothing but the value can be wrong. */
+  readonly isRespelled: boolean;
 
-  constructor(names: readonly string[], value: StoredValue) {
+  constructor(names: readonly string[], value: StoredValue | WholeFolder, isRespelled = false) {
     this.names = names;
     this.value = value;
+    this.isRespelled = isRespelled;
   }
 }
 
 /** Limit on the allowed values that a message lists. */
 const LISTED_MAX = 12;
 
-/** `subject` is a {@link KeyPath}, or a value of JSON. */
+/** `subject` is a {@link KeyPath}, a {@link WholeFolder}, or a value of JSON. */
 export function evaluate(schema: Schema, rules: Rules, subject: unknown): Verdict {
   if (typeof rules === 'boolean') return rules ? 'fits' : misfit('the schema does not allow a value here');
   if (typeof subject === 'string' && schema.secrets.isSecret(subject)) return 'unknown';
-  const own = subject instanceof KeyPath ? ofFolder(schema, rules, subject) : ofValue(schema, rules, subject);
+  let own: Verdict;
+  if (subject instanceof KeyPath) own = ofFolder(schema, rules, subject);
+  else own = isWholeFolder(subject) ? ofWholeFolder(schema, rules, subject) : ofValue(schema, rules, subject);
   if (isMisfit(own)) return own;
   const combined = all(ofCombinations(schema, rules, subject));
   return combined === 'fits' ? own : combined;
@@ -63,20 +79,67 @@ function* ofCombinations(schema: Schema, rules: Keywords, subject: unknown): Gen
 // ---- keys
 
 /** Never fits for certain, because the other keys of the folder are unknown. */
-function ofFolder(schema: Schema, rules: Keywords, { names, value }: KeyPath): Verdict {
+function ofFolder(schema: Schema, rules: Keywords, { names, value, isRespelled }: KeyPath): Verdict {
   const name = names[0]!;
   const types = declaredTypes(rules);
   const isList = schema.syntax.isListIndex(name) && types?.includes('array') !== false;
   const isMap = types?.includes('object') !== false;
-  if (!isList && !isMap) return wrongType(types.map((type) => `${TYPE_WORDS[type]} instead of nested keys`));
-  const rest = new KeyPath(names.slice(1), value);
-  const inner = (member: Rules) =>
-    rest.names.length > 0 ? evaluate(schema, member, rest) : ofStored(schema, member, value);
+  if (!isList && !isMap) return isRespelled ? 'unknown' : notNested(types);
+  const below = (member: Rules, rest: readonly string[], isOther: boolean): Verdict =>
+    rest.length > 0 ? evaluate(schema, member, new KeyPath(rest, value, isOther)) : ofNode(schema, member, value);
+  const inner = (member: Rules) => below(member, names.slice(1), isRespelled);
+  const { properties } = rules;
+  const isDeclared = properties !== undefined && Object.hasOwn(properties, name);
+  const respelled = isMap && properties !== undefined && !isDeclared ? findRespelled(properties, names) : [];
+  const named = isRespelled
+    ? { ...rules, propertyNames: true, additionalProperties: rules.additionalProperties || true }
+    : rules;
   const verdict = all([
     isList ? ofIndex(rules, Number(name), inner) : 'fits',
-    isMap ? all(ofName(schema, rules, name, inner)) : 'fits',
+    isMap && !(isRespelled && respelled.length > 0) ? all(ofName(schema, named, name, inner)) : 'fits',
+    ...respelled.map(({ rules: member, rest }) => below(member, rest, true)),
   ]);
   return isMisfit(verdict) ? { rule: verdict.rule, path: verdict.path } : 'unknown';
+}
+
+const notNested = (types: readonly Type[]): Verdict =>
+  wrongType(types.map((type) => `${TYPE_WORDS[type]} instead of nested keys`));
+
+function ofNode(schema: Schema, rules: Rules, node: StoredValue | WholeFolder): Verdict {
+  return isWholeFolder(node) ? evaluate(schema, rules, node) : ofStored(schema, rules, node);
+}
+
+/** Rules that compare whole documents are unknown, because values have no type of their own. */
+function ofWholeFolder(schema: Schema, rules: Keywords, { children, external }: WholeFolder): Verdict {
+  const names = new Set([...children.keys(), ...external]);
+  const types = declaredTypes(rules);
+  const isNumbered = names.size > 0 && [...names].every((name) => schema.syntax.isListIndex(name));
+  const isList = isNumbered && (types?.includes('array') ?? (rules.items ?? rules.prefixItems) !== undefined);
+  if (!isList && types?.includes('object') === false) return notNested(types);
+  const { properties = {}, patternProperties, additionalProperties } = rules;
+  const hasRules = (name: string): boolean =>
+    (patternProperties ?? additionalProperties) !== undefined || findRespelled(properties, [name]).length > 0;
+  const isOpen =
+    [...external].some((name) => !children.has(name) && (isList || hasRules(name))) ||
+    [rules.const, rules.enum, rules.contains, rules.uniqueItems].some((each) => each !== undefined);
+  function* verdicts(): Generator<Verdict, void> {
+    if (isOpen) yield 'unknown';
+    for (const [name, node] of children) {
+      const inner = (member: Rules) => ofNode(schema, member, node);
+      yield within(name, isList ? ofIndex(rules, Number(name), inner) : all(ofName(schema, rules, name, inner)));
+      for (const { rules: member, rest } of isList || Object.hasOwn(properties, name)
+        ? []
+        : findRespelled(properties, [name])) {
+        yield within(name, rest.length === 0 ? inner(member) : evaluate(schema, member, new KeyPath(rest, node, true)));
+      }
+    }
+    const folded = new Set([...names].map(foldName));
+    const has = (name: string): boolean => folded.has(foldName(name));
+    if (!isList) return yield* ofNames(schema, rules, { size: names.size, has }, { children, external });
+    const gap = [...names].findIndex((_, index) => !names.has(String(index)));
+    yield broken(gap < 0 ? countRule(names.size, rules.minItems, undefined, 'item') : `missing item ${gap}`);
+  }
+  return all(verdicts());
 }
 
 function ofIndex(rules: Keywords, index: number, inner: (member: Rules) => Verdict): Verdict {
@@ -163,25 +226,33 @@ function* ofObject(
   rules: Keywords,
   object: Readonly<Record<string, unknown>>,
 ): Generator<Verdict, void> {
-  const { properties = {}, required = [], minProperties, maxProperties } = rules;
+  const { properties = {} } = rules;
   const names = Object.keys(object);
   for (const name of names) {
     const verdict = all(ofName(schema, rules, name, (member) => evaluate(schema, member, object[name])));
     // A name that the schema does not have is part of the value, and may be a secret.
     yield within(Object.hasOwn(properties, name) ? name : '*', verdict);
   }
-  yield ofRequired(required, object);
-  yield broken(countRule(names.length, minProperties, maxProperties, 'name'));
+  yield* ofNames(schema, rules, new Set(names), object);
+}
+
+type Names = Pick<ReadonlySet<string>, 'has' | 'size'>;
+
+/** The rules about which names an object or folder has. */
+function* ofNames(schema: Schema, rules: Keywords, names: Names, subject: object): Generator<Verdict, void> {
+  const { required = [], minProperties, maxProperties } = rules;
+  yield ofRequired(required, names);
+  yield broken(countRule(names.size, minProperties, maxProperties, 'name'));
   for (const dependents of [rules.dependentRequired, rules.dependentSchemas, rules.dependencies]) {
     for (const [name, then] of Object.entries(dependents ?? {})) {
-      if (!Object.hasOwn(object, name)) continue;
-      yield Array.isArray(then) ? ofRequired(then, object) : evaluate(schema, then as Rules, object);
+      if (!names.has(name)) continue;
+      yield Array.isArray(then) ? ofRequired(then, names) : evaluate(schema, then as Rules, subject);
     }
   }
 }
 
-function ofRequired(names: readonly string[], object: object): Verdict {
-  const missing = names.find((name) => !Object.hasOwn(object, name));
+function ofRequired(required: readonly string[], names: Names): Verdict {
+  const missing = required.find((name) => !names.has(name));
   return missing === undefined ? 'fits' : misfit(`missing required property ${JSON.stringify(missing)}`);
 }
 

@@ -1,11 +1,12 @@
 /** Reads the bytes of a value as the types that its schema asks for. */
-import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
+
 import { FormatError } from '../format-error.ts';
 import { formatOf } from '../format-of.ts';
 import { parseJson } from '../json.ts';
 import { parseYaml } from '../yaml.ts';
 import { formOf, type Keywords, type Rules, type Type } from './keywords.ts';
 import type { Schema } from './schema.ts';
+import { type ByteString, decodeStrict } from './utf8.ts';
 
 /** A value of the store, which has no type yet. */
 export interface StoredValue {
@@ -82,7 +83,7 @@ function readDocument(schema: Schema, text: string, name: string): unknown {
 export type Reading = { readonly value: unknown } | { readonly expected: string };
 
 export function readingOf(schema: Schema, type: Type, { name, bytes }: StoredValue): Reading {
-  const text = utf8ToText(fromByteString(bytes));
+  const text = decodeStrict(bytes);
   if (text === undefined) return { expected: 'a UTF-8 string' };
   const words = TYPE_WORDS[type];
   try {

@@ -1,5 +1,5 @@
 /** The limit on the time of a check, and the words of a refusal. Apart from the checker, which few programs load. */
-import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { type ByteString, decodeLenient } from './utf8.ts';
 
 /** Limit on the characters of a key or a rule in a message: gRPC sends it in a header. */
 const SHOWN_MAX = 300;
@@ -14,8 +14,8 @@ export const TOO_SLOW = 'validation timed out; look for a pattern with nested qu
 
 /** Such as `/web/port: expected an integer (schema of /web/)`. Without `prefix`, the key is that of a schema. */
 export function refusalText(key: ByteString, rule: string, prefix?: ByteString): string {
-  const schema = prefix === undefined ? '' : ` (schema of ${shown(byteStringToUtf8(prefix))})`;
-  return `${shown(byteStringToUtf8(key))}: ${shown(rule)}${schema}`;
+  const schema = prefix === undefined ? '' : ` (schema of ${shown(decodeLenient(prefix))})`;
+  return `${shown(decodeLenient(key))}: ${shown(rule)}${schema}`;
 }
 
 /** The prefix whose schema has caused an error with this message, if any. */

@@ -1,5 +1,4 @@
 /** The rules for numbers and strings. Each function returns what the schema expects, or undefined if the value fits. */
-import { isIPv4, isIPv6 } from 'node:net';
 import { regexes } from 'zod/v4/core';
 import type { Keywords } from './keywords.ts';
 import type { Schema } from './schema.ts';
@@ -49,6 +48,12 @@ function formRule(schema: Schema, { pattern, format = '' }: Keywords, text: stri
 
 const matches = (pattern: RegExp) => (text: string) => pattern.test(text);
 
+/** Like `net.isIPv6`, accepts a zone such as `%eth0`. */
+function isIPv6(text: string): boolean {
+  const address = /^([\da-f:.]+)(?:%[\da-z:.-]+)?$/i.exec(text)?.[1];
+  return address !== undefined && URL.canParse(`http://[${address}]`);
+}
+
 /** Other formats check nothing, as the standard says. */
 const FORMATS = new Map<string, (text: string) => boolean>([
   ['date', matches(regexes.date)],
@@ -56,7 +61,7 @@ const FORMATS = new Map<string, (text: string) => boolean>([
   ['duration', matches(regexes.duration)],
   ['email', matches(regexes.html5Email)],
   ['hostname', matches(regexes.hostname)],
-  ['ipv4', isIPv4],
+  ['ipv4', matches(regexes.ipv4)],
   ['ipv6', isIPv6],
   ['uri', (text) => !/\s/.test(text) && URL.canParse(text)],
   ['uuid', matches(regexes.guid)],

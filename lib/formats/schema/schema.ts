@@ -1,10 +1,10 @@
 /** Reads a JSON Schema, and refuses one that would silently check less than its author expects. */
-import { unescape as percentDecoded } from 'node:querystring';
 import { similarNames } from '../../../core/util/similar-names.ts';
 import { FormatError } from '../format-error.ts';
 import { isObject, parseJson } from '../json.ts';
 import { type KeySyntax, Secrets } from './key-syntax.ts';
 import { ANNOTATIONS, FORMS, formOf, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
+import { decodeLenient } from './utf8.ts';
 
 /** Limit on the schemas that apply to one value through each other, by `$ref`, `allOf` and the like. */
 const CHAIN_MAX = 20;
@@ -123,6 +123,12 @@ function compiled(source: string, flags: string): RegExp | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Unlike `decodeURIComponent`, accepts a percent sign that starts no escape. */
+function percentDecoded(text: string): string {
+  const toByte = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
+  return text.replace(/(?:%[\da-f]{2})+/gi, (escapes) => decodeLenient(escapes.replace(/%(..)/g, toByte)));
 }
 
 /** Follows a JSON Pointer in the fragment of a URL. */

@@ -13,6 +13,7 @@ import {
   SCHEMA_BYTES_MAX,
   SCHEMAS_MAX,
   SCHEMAS_PREFIX,
+  sliceSchemaName,
   validateSchemaPrefix,
 } from '../../../model/schemas/schema.ts';
 import { Checker } from './checker.ts';
@@ -102,7 +103,7 @@ export class Schemas {
   }
 
   #checkValues(prefix: ByteString, schema: ByteString, pairs: readonly WrittenPair[], done: Done): void {
-    const values = pairs.map(({ key, value }) => [key.slice(prefix.length), toByteString(value)] as const);
+    const values = pairs.map(({ key, value }) => [sliceSchemaName(key, prefix), toByteString(value)] as const);
     this.#checker.add({
       prefix,
       key: pairs[0]!.key,

@@ -1,0 +1,26 @@
+/** Decodes byte strings without Buffer, which core/util/bytes.ts needs and the console does not have. */
+
+/** One character (0 to 255) per byte. */
+export type ByteString = string;
+
+const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
+const strict = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true });
+
+function decode(decoder: typeof strict, text: ByteString): string {
+  if (!/[\x80-\xff]/.test(text)) return text;
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  return decoder.decode(bytes);
+}
+
+/** Malformed sequences become U+FFFD. */
+export const decodeLenient = (text: ByteString): string => decode(lenient, text);
+
+/** Returns undefined if the bytes are not UTF-8. */
+export function decodeStrict(text: ByteString): string | undefined {
+  try {
+    return decode(strict, text);
+  } catch {
+    return undefined;
+  }
+}

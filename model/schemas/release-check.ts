@@ -1,0 +1,130 @@
+/** Validates all values of a release together. The caller supplies the JSON Schema checker. */
+import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
+import { splitKey } from '../config/tree.ts';
+import { isStringList, objectOf } from '../json.ts';
+import { listAncestors } from '../releases/key-layout.ts';
+import type { Values } from '../releases/values.ts';
+import { listEntries, readIfPermitted, type Store } from '../store.ts';
+import { findSchemaPrefix, formatSchemaKey, readSchemaKey, sliceSchemaName, stripProfile } from './schema.ts';
+
+/** In a schema: the prefixes of lower layers, whose keys count for `required`. */
+export const LAYERS_KEYWORD = 'x-layers';
+const LAYERS_MAX = 100;
+
+export interface Folder {
+  readonly children: Map<string, Folder | { readonly name: string; readonly bytes: ByteText }>;
+  readonly external: Set<string>;
+}
+
+export interface SchemaSubject {
+  readonly prefix: ByteText;
+  readonly text: ByteText;
+  /** Leads from the schema's prefix to the folder. */
+  readonly names: readonly string[];
+  readonly folder: Folder;
+}
+
+export interface ReleaseMisfit {
+  readonly prefix: ByteText;
+  readonly rule: string;
+}
+
+/** The prefixes of the schemas that can apply to keys under `prefix`, as far as the user may read them. */
+export async function listSchemaPrefixes(store: Store, prefix: ByteText): Promise<Set<ByteText>> {
+  const reads = [...new Set([prefix, stripProfile(prefix)])].flatMap((each) => [
+    listEntries(store, formatSchemaKey(each), { keysOnly: true }),
+    ...listAncestors(each).map(async (outer) => (await store.get([formatSchemaKey(outer)])).entries),
+  ]);
+  const lists = await Promise.all(reads.map((read) => readIfPermitted(store, read)));
+  return new Set(
+    lists.flatMap((entries) => entries ?? []).flatMap((entry) => (entry && readSchemaKey(entry.key)) ?? []),
+  );
+}
+
+/** `check` returns the broken rule. Lower layers are read only if the release is invalid without them. */
+export async function findReleaseMisfit(
+  store: Store,
+  prefix: ByteText,
+  own: Values,
+  check: (subject: SchemaSubject) => string | undefined | Promise<string | undefined>,
+): Promise<ReleaseMisfit | undefined> {
+  const prefixes = await listSchemaPrefixes(store, prefix);
+  const values = prefixes.size === 0 ? own : await mergeProfile(store, prefix, own);
+  const owners = new Map(Array.from(values.keys(), (key) => [key, findSchemaPrefix(key, prefixes)]));
+  for (const owner of new Set([findSchemaPrefix(prefix, prefixes), ...owners.values()])) {
+    const [stored] = owner === undefined ? [] : (await store.get([formatSchemaKey(owner)])).entries;
+    if (owner === undefined || stored === undefined) continue;
+    const isOuter = [prefix, stripProfile(prefix)].some((each) => each.startsWith(owner));
+    const names = isOuter ? toNames(sliceSchemaName(prefix, owner)) : [];
+    const folder = newFolder();
+    const respelled: string[][] = [];
+    for (const [key, bytes] of values) {
+      if (![key, stripProfile(key)].some((each) => each.startsWith(owner))) continue;
+      const path = toNames(sliceSchemaName(key, owner)).slice(names.length);
+      if (owners.get(key) === owner) addValue(folder, path, bytes);
+      else addExternal(folder, path);
+      // Spring reads `server.port` as `server/port`.
+      if (path.some((name) => /[.[]/.test(name)))
+        respelled.push(path.flatMap((name) => name.split(/[.[\]]+/)).filter(Boolean));
+    }
+    for (const path of respelled) addExternal(folder, path);
+    const subject = { prefix: owner, text: stored.value, names, folder };
+    if ((await check(subject)) === undefined) continue;
+    for (const path of await readLayers(store, subject)) addExternal(folder, path.slice(names.length));
+    const rule = await check(subject);
+    if (rule !== undefined) return { prefix: owner, rule };
+  }
+  return undefined;
+}
+
+/** A profile lies over its application. */
+async function mergeProfile(store: Store, prefix: ByteText, values: Values): Promise<Values> {
+  const base = stripProfile(prefix);
+  if (base === prefix) return values;
+  const inherited = ((await readIfPermitted(store, listEntries(store, base))) ?? []).map(
+    ({ key, value }) => [prefix + key.slice(base.length), value] as const,
+  );
+  return new Map([...inherited, ...values]);
+}
+
+/** The paths of their keys. */
+async function readLayers(store: Store, { text, names }: SchemaSubject): Promise<string[][]> {
+  const declared = objectOf(decodeUtf8(text) ?? '')[LAYERS_KEYWORD];
+  const layers = (isStringList(declared) ? (declared as string[]) : []).slice(0, LAYERS_MAX);
+  const paths: string[][] = [];
+  for (const layer of layers.map((each) => encodeUtf8(each.replace(/\/?$/, '/')))) {
+    for (const { key } of await listEntries(store, layer, { keysOnly: true })) {
+      const path = toNames(key.slice(layer.length));
+      if (names.every((name, index) => path[index] === name)) paths.push(path);
+    }
+  }
+  return paths;
+}
+
+const toNames = (key: ByteText): string[] => splitKey(decodeUtf8(key) ?? key);
+const newFolder = (): Folder => ({ children: new Map(), external: new Set() });
+
+/** A directory hides a value of the same name, as in model/config/layers.ts. */
+function addValue(root: Folder, path: readonly string[], bytes: ByteText): void {
+  let folder = root;
+  for (const [index, name] of path.entries()) {
+    const child = folder.children.get(name);
+    if (index === path.length - 1) {
+      if (child === undefined) folder.children.set(name, { name, bytes });
+      return;
+    }
+    const inner = child !== undefined && 'children' in child ? child : newFolder();
+    folder.children.set(name, inner);
+    folder = inner;
+  }
+}
+
+function addExternal(root: Folder, path: readonly string[]): void {
+  let folder = root;
+  for (const name of path) {
+    const child = folder.children.get(name);
+    if (child === undefined) folder.external.add(name);
+    if (child === undefined || !('children' in child)) return;
+    folder = child;
+  }
+}
