@@ -1,7 +1,7 @@
 /** Where Roster's programs keep their records, and report about services, programs and files. */
 
 import { NODES_PREFIX } from './fleet/node-record.ts';
-import { PROGRAMS_PREFIX } from './releases/report.ts';
+import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from './releases/report.ts';
 import { PUBLISHED_PREFIX } from './renderer-report.ts';
 import { FAILURES_PREFIX } from './services/failure.ts';
 import { HOLDS_PREFIX } from './services/hold-marker.ts';
@@ -19,6 +19,7 @@ export const REPORT_PREFIXES = [
   PROGRAMS_PREFIX,
   PUBLISHED_PREFIX,
   READS_PREFIX,
+  SUBSCRIBERS_PREFIX,
 ] as const;
 
 export function isReport(key: string): boolean {

@@ -138,10 +138,11 @@ export function readPublished(text: string): PublishedTemplate | undefined {
 /** The host of the renderer that has published `key`. */
 export function publishingNode(key: string): string {
   const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
-  return decoded(node);
+  return decodeName(node);
 }
 
-function decoded(name: string): string {
+/** Reverses `encodeURIComponent`, and leaves other text as it is. */
+export function decodeName(name: string): string {
   try {
     return decodeURIComponent(name);
   } catch {

@@ -6,6 +6,9 @@ export interface Entry {
   readonly value: ByteText;
   readonly createRevision: number;
   readonly modRevision: number;
+  /** Not every implementation reports these two. */
+  readonly leaseId?: bigint;
+  readonly version?: number;
 }
 
 export interface Lookup {
@@ -53,4 +56,20 @@ export interface Store {
   /** Rejects if permissions or a schema forbid the writes. Writes nothing. */
   validate(writes: readonly Write[]): Promise<void>;
   isPermissionDenied(error: unknown): error is Error;
+}
+
+/** Resolves with undefined if the user may not read it. */
+export async function readIfPermitted<T>(store: Store, read: Promise<T>): Promise<T | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (store.isPermissionDenied(error)) return undefined;
+    throw error;
+  }
+}
+
+export async function listEntries(store: Store, prefix: ByteText, options?: ListOptions): Promise<Entry[]> {
+  const entries: Entry[] = [];
+  for await (const page of store.list(prefix, options)) for (const entry of page) entries.push(entry);
+  return entries;
 }

@@ -3,17 +3,17 @@ import type { ByteText } from '../byte-text.ts';
 import type { Store } from '../store.ts';
 import { type Instance, isCanary } from './canary.ts';
 import { releaseKey } from './key-layout.ts';
-import { parseRelease } from './release.ts';
+import { parseRelease, type ReleaseRecord } from './release.ts';
 import type { Rejection } from './report.ts';
 import { getStableRelease, type ReleaseState } from './state.ts';
-import { decodeValues, type Values } from './values.ts';
+import { type CanaryChange, listCanaryChanges } from './values.ts';
 
 const REJECTION_LENGTH_MAX = 200;
 
 export interface Assignment {
   /** The release that the keys hold; 0 for none. */
   readonly stable: number;
-  /** Set if this instance should use the canary's values instead of the keys. */
+  /** Set if this instance should apply the canary's changes to the keys. */
   readonly canary: number | undefined;
 }
 
@@ -22,21 +22,35 @@ export function assignRelease(state: ReleaseState, instance: Instance): Assignme
   return { stable: getStableRelease(state), canary: isSelected ? state.canary.release : undefined };
 }
 
-export type LoadedRelease =
-  | { readonly kind: 'loaded'; readonly values: Values }
-  | { readonly kind: 'unreadable'; readonly why: string };
+export interface Unreadable {
+  readonly why: string;
+}
 
-/** An instance rejects an unreadable canary. Errors that a retry may fix are thrown. */
-export async function loadRelease(store: Store, prefix: ByteText, release: number): Promise<LoadedRelease> {
+/** Errors that a retry may fix are thrown. */
+export async function loadRelease(
+  store: Store,
+  prefix: ByteText,
+  release: number,
+): Promise<ReleaseRecord | Unreadable> {
   try {
     const [entry] = (await store.get([releaseKey(prefix, release)])).entries;
-    const record = entry && parseRelease(entry.value);
-    if (record === undefined) return { kind: 'unreadable', why: `release ${release} is missing or damaged` };
-    return { kind: 'loaded', values: decodeValues(record, prefix) };
+    return (entry && parseRelease(entry.value)) ?? { why: `release ${release} is missing or damaged` };
   } catch (error) {
-    if (store.isPermissionDenied(error)) return { kind: 'unreadable', why: error.message };
+    if (store.isPermissionDenied(error)) return { why: error.message };
     throw error;
   }
+}
+
+/** An instance rejects an unreadable canary. */
+export async function loadCanaryChanges(
+  store: Store,
+  prefix: ByteText,
+  release: number,
+): Promise<ReadonlyMap<ByteText, CanaryChange> | Unreadable> {
+  const canary = await loadRelease(store, prefix, release);
+  if ('why' in canary) return canary;
+  const stable = canary.replaces === undefined ? await loadRelease(store, prefix, canary.on) : undefined;
+  return stable !== undefined && 'why' in stable ? stable : listCanaryChanges(canary, stable, prefix);
 }
 
 export interface Attempt {

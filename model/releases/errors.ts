@@ -8,6 +8,7 @@ export type ReleaseProblem =
   | { readonly kind: 'too-large'; readonly bytes: number; readonly max: number }
   | { readonly kind: 'too-many-changes'; readonly changes: number; readonly max: number }
   | { readonly kind: 'canary-in-progress'; readonly canary: number; readonly stable: number }
+  | { readonly kind: 'interrupted'; readonly written: number; readonly changes: number }
   | { readonly kind: 'no-stable-release' }
   | { readonly kind: 'no-subscribers' }
   | { readonly kind: 'no-match'; readonly label: string; readonly subscribers: number };

@@ -4,7 +4,7 @@ import type { Entry } from '../store.ts';
 import { ReleaseError } from './errors.ts';
 import type { Configuration } from './reader.ts';
 import type { ReleaseRecord } from './release.ts';
-import { decodeValues, diffKeys, type Values } from './values.ts';
+import { decodeValues, diffKeys, listCanaryChanges, type Values } from './values.ts';
 
 export interface Change {
   readonly key: ByteText;
@@ -51,19 +51,43 @@ export function planEdits(baseline: Baseline, edits: Edits): Plan {
   return { changes, conflicts: [], drift: findDrift(baseline).filter((key) => !edits.has(key)) };
 }
 
-/**
- * Plans a promotion or a rollback: changes the keys in which `target` differs from the stable release. With `force`,
- * also reverts all drift.
- */
-export function planChanges(baseline: Baseline, target: ReleaseRecord, { force = false } = {}): Plan {
+/** Makes the keys equal to `target`. Any drift that this would overwrite is a conflict, unless `force` is set. */
+export function planRollback(baseline: Baseline, target: ReleaseRecord, { force = false } = {}): Plan {
   const { prefix, stable, entries } = baseline;
   const wanted = decodeValues(target, prefix);
   const released = decodeValues(stable, prefix);
-  const all = diffKeys(getCurrentValues(baseline), wanted)
-    .filter((key) => force || wanted.get(key) !== released.get(key))
-    .map((key) => ({ key, before: entries.get(key), value: wanted.get(key) }));
-  const isConflict = ({ key, before }: Change): boolean => !force && before?.value !== released.get(key);
+  const all = diffKeys(getCurrentValues(baseline), wanted).map((key) => {
+    return { key, before: entries.get(key), value: wanted.get(key) };
+  });
+  const plan = splitConflicts(all, ({ key, before }) => !force && before?.value !== released.get(key));
+  // Somebody may have restored values by hand.
+  return { ...plan, drift: findDrift(baseline).filter((key) => entries.get(key)?.value === wanted.get(key)) };
+}
+
+/** Makes the canary's changes, and keeps hotfixes of other keys. With `force`, makes the keys equal to the canary. */
+export function planPromotion(baseline: Baseline, canary: ReleaseRecord, { force = false } = {}): Plan {
+  if (force) return planRollback(baseline, canary, { force });
+  const { prefix, stable, entries } = baseline;
+  const changes = listCanaryChanges(canary, stable, prefix);
+  const all = Array.from(changes, ([key, { value }]) => ({ key, before: entries.get(key), value }));
+  return splitConflicts(
+    all.filter(({ before, value }) => before?.value !== value),
+    ({ key, before }) => before?.value !== changes.get(key)?.before,
+  );
+}
+
+function splitConflicts(all: readonly Change[], isConflict: (change: Change) => boolean): Plan {
   return { changes: all.filter((change) => !isConflict(change)), conflicts: all.filter(isConflict), drift: [] };
+}
+
+/** The values that the keys have after the changes. */
+export function applyChanges(configuration: Pick<Configuration, 'entries'>, changes: readonly Change[]): Values {
+  const values = new Map(getCurrentValues(configuration));
+  for (const { key, value } of changes) {
+    if (value === undefined) values.delete(key);
+    else values.set(key, value);
+  }
+  return values;
 }
 
 /** False if the stable release already has these values and nothing needs repair. */

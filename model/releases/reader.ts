@@ -1,16 +1,18 @@
 /** Reads configurations, releases and subscribers for rosterctl and the console, and recovers from damaged records. */
-import type { ByteText } from '../byte-text.ts';
-import type { Entry, Store } from '../store.ts';
+import { type ByteText, decodeUtf8 } from '../byte-text.ts';
+import { type Entry, listEntries, readIfPermitted, type Store } from '../store.ts';
 import { ReleaseError } from './errors.ts';
 import { canaryKey, configurationKey, listAncestors, listPrefixes, releaseKey } from './key-layout.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
 import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
+import { SUBSCRIBERS_PREFIX } from './report.ts';
 import { getCanaryRelease, getNextRelease, parseState, type ReleaseState } from './state.ts';
 import {
+  groupReports,
   type InstanceReport,
   listSubscribers,
   parseReport,
-  SUBSCRIBER_PREFIXES,
+  SHARED_REPORT_PREFIXES,
   type Subscriber,
 } from './subscribers.ts';
 
@@ -18,6 +20,7 @@ import {
 const READ_BYTES_MAX = 64 * 1024 * 1024;
 /** Releases per request; each can be half a megabyte. */
 const RELEASES_PER_PAGE = 8;
+const REWRITES_MAX = 10;
 const RELEASE_NUMBER = /^[1-9]\d{0,8}$/;
 
 /** A state, with the revisions that a publication must find unchanged. */
@@ -28,6 +31,8 @@ export type StoredState = ReleaseState & {
   readonly canaryRevision: number;
   /** A record is invalid or missing. Aborting a canary and publishing a release repairs it. */
   readonly isDamaged: boolean;
+  /** Before the first release: the outer prefixes whose records the user may read. */
+  readonly ancestors?: readonly ByteText[];
 };
 
 export type ReleaseStatus = StoredState & {
@@ -41,8 +46,21 @@ export type Configuration = ReleaseStatus & {
 };
 
 export interface StoredRelease extends Release {
-  /** The change that published it. Ending a canary rewrites the record, possibly as another author. */
-  readonly creation: Pick<Entry, 'key' | 'modRevision'>;
+  /** The change that published it. */
+  readonly creation: RecordWrite;
+  /** Differs if the record was rewritten, as it is when a canary ends. */
+  readonly modRevision: number;
+  /** The number of writes; 0 if unknown. */
+  readonly version: number;
+}
+
+type RecordWrite = Pick<Entry, 'key' | 'modRevision'>;
+
+export interface Rewrites {
+  /** Newest first. */
+  readonly writes: readonly RecordWrite[];
+  /** False if earlier ones may have been compacted, or are too many to list. */
+  readonly isComplete: boolean;
 }
 
 export class ReleaseReader {
@@ -57,10 +75,7 @@ export class ReleaseReader {
   /** Sorted. Includes those that have only releases left, unless another configuration has replaced them. */
   async listConfigurations(): Promise<ByteText[]> {
     const recorded = listPrefixes(await this.#listKeys(CONFIGURATIONS_PREFIX, 0));
-    const keys = await this.#listKeys(RELEASES_PREFIX, 0).catch((error: unknown) => {
-      if (this.#store.isPermissionDenied(error)) return [];
-      throw error;
-    });
+    const keys = (await readIfPermitted(this.#store, this.#listKeys(RELEASES_PREFIX, 0))) ?? [];
     const released = keys.flatMap((key) => {
       const end = key.lastIndexOf('/') + 1;
       return RELEASE_NUMBER.test(key.slice(end)) ? key.slice(RELEASES_PREFIX.length, end) : [];
@@ -99,9 +114,8 @@ export class ReleaseReader {
   /** Everything that a publication is planned from. Throws a ReleaseError if the prefix cannot have releases. */
   async readConfiguration(prefix: ByteText): Promise<Configuration> {
     const status = await this.readStatus(prefix);
-    const other = status.recordRevision === 0 ? await this.#findOverlap(prefix) : undefined;
-    if (other !== undefined) throw new ReleaseError(prefix, { kind: 'overlap', other });
-    return { ...status, entries: await this.readEntries(prefix, status.revision) };
+    const ancestors = status.recordRevision === 0 ? await this.#checkNesting(prefix) : [];
+    return { ...status, ancestors, entries: await this.readEntries(prefix, status.revision) };
   }
 
   async readEntries(prefix: ByteText, revision = 0): Promise<Map<ByteText, Entry>> {
@@ -137,18 +151,48 @@ export class ReleaseReader {
     }
   }
 
+  /** The writes to a release record after its creation. */
+  async listRewrites({ creation, modRevision, version }: StoredRelease): Promise<Rewrites> {
+    const { key } = creation;
+    const writes: RecordWrite[] = [];
+    for (let revision = modRevision; revision !== creation.modRevision; ) {
+      writes.push({ key, modRevision: revision });
+      if (writes.length === version - 1) break;
+      const earlier =
+        writes.length < REWRITES_MAX ? await this.#store.get([key], revision - 1).catch(() => {}) : undefined;
+      const entry = earlier?.entries[0];
+      if (entry === undefined) return { writes, isComplete: false };
+      revision = entry.modRevision;
+    }
+    return { writes, isComplete: true };
+  }
+
   async readSubscribers(state: ReleaseState): Promise<Subscriber[]> {
+    return (await this.readReports(state.prefix))(state);
+  }
+
+  /** Reads the reports about all configurations under `prefix` once. Rejects if the user may read none of their keys. */
+  async readReports(prefix: ByteText): Promise<(state: ReleaseState) => Subscriber[]> {
+    const store = this.#store;
+    const shared = await Promise.all(
+      SHARED_REPORT_PREFIXES.map((each) => readIfPermitted(store, this.#listReports(each))),
+    );
+    const scoped = this.#listReports(SUBSCRIBERS_PREFIX + prefix);
+    const own = await (shared.some((reports) => reports !== undefined) ? readIfPermitted(store, scoped) : scoped);
+    const groups = groupReports([own, ...shared].flatMap((reports) => reports ?? []));
+    return (state) => listSubscribers(state, groups.get(decodeUtf8(state.prefix) ?? '') ?? []);
+  }
+
+  async #listReports(prefix: ByteText): Promise<InstanceReport[]> {
     const reports: InstanceReport[] = [];
-    for (const prefix of SUBSCRIBER_PREFIXES) {
-      for await (const page of this.#store.list(prefix)) {
-        for (const entry of page) {
-          const report = parseReport(entry);
-          if (report === undefined) this.#onInvalidRecord(entry.key);
-          else reports.push(report);
-        }
+    for await (const page of this.#store.list(prefix)) {
+      for (const entry of page) {
+        const report = parseReport(entry);
+        if (report === undefined) this.#onInvalidRecord(entry.key);
+        else reports.push(report);
       }
     }
-    return listSubscribers(state, reports);
+    return reports;
   }
 
   async #readReleases(prefix: ByteText, numbers: readonly number[], revision: number): Promise<StoredRelease[]> {
@@ -159,7 +203,8 @@ export class ReleaseReader {
       if (entry === undefined) return [];
       const record = parseRelease(entry.value);
       if (record === undefined) this.#onInvalidRecord(entry.key);
-      return record ? { number, record, creation: { key: entry.key, modRevision: entry.createRevision } } : [];
+      const { key, createRevision, modRevision, version = 0 } = entry;
+      return record ? { number, record, creation: { key, modRevision: createRevision }, modRevision, version } : [];
     });
   }
 
@@ -180,21 +225,22 @@ export class ReleaseReader {
       .sort((a, b) => b - a);
   }
 
-  /** Another configuration that contains this one or is nested in it. */
-  async #findOverlap(prefix: ByteText): Promise<ByteText | undefined> {
+  /** Throws if another configuration contains this one or is nested in it. Returns the ancestors that it could check. */
+  async #checkNesting(prefix: ByteText): Promise<ByteText[]> {
+    const ancestors = listAncestors(prefix);
     // One request each: a deep prefix has more ancestors than a transaction has operations.
-    const lookups = await Promise.all(listAncestors(prefix).map((other) => this.#store.get([configurationKey(other)])));
-    const outer = lookups.flatMap(({ entries: [entry] }) => entry?.key ?? []);
+    const lookups = await Promise.all(
+      ancestors.map((other) => readIfPermitted(this.#store, this.#store.get([configurationKey(other)]))),
+    );
+    const outer = lookups.flatMap((lookup) => lookup?.entries[0]?.key ?? []);
     const own = [configurationKey(prefix), canaryKey(prefix)];
     const inner = (await this.#listKeys(configurationKey(prefix), 0)).filter((key) => !own.includes(key));
-    return (outer[0] ?? inner[0])?.slice(CONFIGURATIONS_PREFIX.length);
+    const other = (outer[0] ?? inner[0])?.slice(CONFIGURATIONS_PREFIX.length);
+    if (other !== undefined) throw new ReleaseError(prefix, { kind: 'overlap', other });
+    return ancestors.filter((_, index) => lookups[index] !== undefined);
   }
 
   async #listKeys(prefix: ByteText, revision: number): Promise<ByteText[]> {
-    const keys: ByteText[] = [];
-    for await (const page of this.#store.list(prefix, { revision, keysOnly: true })) {
-      for (const { key } of page) keys.push(key);
-    }
-    return keys;
+    return (await listEntries(this.#store, prefix, { revision, keysOnly: true })).map(({ key }) => key);
   }
 }

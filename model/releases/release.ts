@@ -46,6 +46,8 @@ export interface ReleaseRecord {
   readonly canary?: string;
   /** Whether the canary was promoted (`everyone`) or aborted (`back`). */
   readonly ended?: 'everyone' | 'back';
+  /** During a canary: the values that it replaces, and null for the keys that it adds. Absent before 0.3.0. */
+  readonly replaces?: Readonly<Record<string, ReleasedValue | null>>;
   /** All values of the configuration, by key relative to the prefix. */
   readonly values: Readonly<Record<string, ReleasedValue>>;
 }
@@ -70,12 +72,13 @@ export function parseCanary(value: ByteText): CanaryRecord | undefined {
 }
 
 export function parseRelease(value: ByteText): ReleaseRecord | undefined {
-  const { message, by, at, on, again, applied, hashes = {}, canary, ended, values } = parseFields(value);
+  const { message, by, at, on, again, applied, hashes = {}, canary, ended, replaces, values } = parseFields(value);
   if (![message, by].every(isString) || !isString(at) || Number.isNaN(Date.parse(at))) return undefined;
   if (!isCount(on) || (again !== undefined && !isCount(again))) return undefined;
   if (![applied, canary, ended].every(isOptionalString) || !areValues(values) || !areValues(hashes)) return undefined;
+  if (replaces !== undefined && !areValues(replaces, true)) return undefined;
   const own = applied === undefined ? {} : { applied, hashes };
-  const record = { message, by, at, on, again, ...own, canary, ended, values };
+  const record = { message, by, at, on, again, ...own, canary, ended, replaces, values };
   return Object.fromEntries(
     Object.entries(record).filter(([, field]) => field !== undefined),
   ) as unknown as ReleaseRecord;
@@ -85,8 +88,9 @@ export function parseRelease(value: ByteText): ReleaseRecord | undefined {
 const isCount = (value: unknown): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 1e9;
 
-function areValues(values: unknown): boolean {
-  return isObject(values) && Object.entries(values).every(([name, value]) => isName(name) && isValue(value));
+function areValues(values: unknown, allowsNull = false): boolean {
+  const isValid = (value: unknown): boolean => isValue(value) || (allowsNull && value === null);
+  return isObject(values) && Object.entries(values).every(([name, value]) => isName(name) && isValid(value));
 }
 
 const isName = (name: string): boolean => !name.startsWith(BASE64_NAME) || isBase64(name.slice(BASE64_NAME.length));

@@ -1,5 +1,11 @@
-/** An application's report of the releases it runs and rejects. Renderer reports have the same two fields. */
-import { isObject, isRecordOf } from '../json.ts';
+/**
+ * What instances report about releases. Each writes a {@link SubscriberReport} per configuration, so that permissions can
+ * be limited to one team. For publishers of 0.2.0, applications and templates also report all configurations in one key.
+ */
+import { isObject, isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
+
+/** Followed by the configuration's prefix and the encoded instance name. A renderer adds `@` and its identity. */
+export const SUBSCRIBERS_PREFIX = '/_roster/subscribers/';
 
 /** Followed by the instance name. The value is an {@link ApplicationReport} as JSON. */
 export const PROGRAMS_PREFIX = '/_roster/programs/';
@@ -20,6 +26,34 @@ export interface ReleaseReport {
 export interface ApplicationReport extends ReleaseReport {
   /** For selecting canaries, such as a zone. */
   readonly labels: Readonly<Record<string, string>>;
+}
+
+export interface SubscriberReport {
+  readonly runs: number;
+  readonly rejection?: Rejection | undefined;
+  readonly labels: Readonly<Record<string, string>>;
+  /** Changes when the instance restarts. */
+  readonly process: string;
+  readonly node: string;
+  /** The service whose health checks cover the instance. */
+  readonly service?: string | undefined;
+}
+
+export function formatSubscriberKey(prefix: string, name: string, identity?: string): string {
+  return `${SUBSCRIBERS_PREFIX}${prefix}${encodeURIComponent(name)}${identity === undefined ? '' : `@${identity}`}`;
+}
+
+/** Returns undefined for an invalid record. */
+export function parseSubscriberReport(text: string): SubscriberReport | undefined {
+  const fields = objectOf(text);
+  const { runs, rejection, labels, process, node, service } = fields;
+  const isValid =
+    typeof runs === 'number' &&
+    (rejection === undefined || isRejection(rejection)) &&
+    isRecordOf(labels, isString) &&
+    [process, node].every(isString) &&
+    isOptionalString(service);
+  return isValid ? (fields as unknown as SubscriberReport) : undefined;
 }
 
 /** Returns undefined if either field is invalid. */

@@ -1,18 +1,37 @@
 /** The operator's side: which applications and renderers subscribe to a configuration, and how its canary is doing. */
-import { decodeUtf8 } from '../byte-text.ts';
+import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { isRecordOf, isString, objectOf } from '../json.ts';
-import { PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';
+import { decodeName, PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';
 import type { Entry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type Instance, isCanary } from './canary.ts';
-import { PROGRAMS_PREFIX, parseReleaseReport, type Rejection, type ReleaseReport } from './report.ts';
+import {
+  PROGRAMS_PREFIX,
+  parseReleaseReport,
+  parseSubscriberReport,
+  type Rejection,
+  type ReleaseReport,
+  SUBSCRIBERS_PREFIX,
+} from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
-export const SUBSCRIBER_PREFIXES = [PROGRAMS_PREFIX, PUBLISHED_PREFIX] as const;
+/** Their reports cover all configurations. */
+export const SHARED_REPORT_PREFIXES = [PROGRAMS_PREFIX, PUBLISHED_PREFIX] as const;
 
-/** From an application, or from one template of a renderer. */
+/** The process behind one report. */
+export interface Reporter {
+  readonly key: ByteText;
+  /** The ID of the report's lease stands in where a report does not name its process. */
+  readonly process: string;
+  readonly leaseId: bigint;
+  readonly node?: string | undefined;
+  readonly service?: string | undefined;
+}
+
+/** From an application, a renderer, or one of its templates. */
 export interface InstanceReport extends Instance, ReleaseReport {
   readonly entry: Pick<Entry, 'key' | 'modRevision'>;
+  readonly reporter: Reporter;
 }
 
 export interface Subscriber extends Instance {
@@ -23,19 +42,54 @@ export interface Subscriber extends Instance {
   readonly rejection: Rejection | undefined;
   /** The report with the rejection, or else the latest one. */
   readonly entry: InstanceReport['entry'];
+  readonly reporters: readonly Reporter[];
 }
 
-/** Parses an entry under one of {@link SUBSCRIBER_PREFIXES}. Returns undefined for an invalid record. */
-export function parseReport({ key, value, modRevision }: Entry): InstanceReport | undefined {
+/** Parses an entry under {@link SUBSCRIBERS_PREFIX} or a shared prefix. Returns undefined for an invalid record. */
+export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): InstanceReport | undefined {
   const path = decodeUtf8(key) ?? key;
-  const fields = objectOf(decodeUtf8(value) ?? '');
-  const isApplication = key.startsWith(PROGRAMS_PREFIX);
+  const text = decodeUtf8(value) ?? '';
+  const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScoped(path, text) : parseShared(path, text);
+  if (report === undefined) return undefined;
+  const { process = leaseId.toString(16), node, service, ...rest } = report;
+  return { ...rest, entry: { key, modRevision }, reporter: { key, process, leaseId, node, service } };
+}
+
+type Content = Instance & ReleaseReport & Partial<Pick<Reporter, 'process' | 'node' | 'service'>>;
+
+function parseScoped(path: string, text: string): Content | undefined {
+  const report = parseSubscriberReport(text);
+  if (report === undefined) return undefined;
+  const { runs, rejection, labels, process, node, service } = report;
+  const end = path.lastIndexOf('/') + 1;
+  const prefix = path.slice(SUBSCRIBERS_PREFIX.length, end);
+  const name = decodeName(path.slice(end).replace(/@.*/s, ''));
+  const refuses = rejection === undefined ? {} : { [prefix]: rejection };
+  return { name, labels, runs: { [prefix]: runs }, refuses, process, node, service };
+}
+
+function parseShared(path: string, text: string): Content | undefined {
+  const fields = objectOf(text);
+  const isApplication = path.startsWith(PROGRAMS_PREFIX);
   // A renderer omits empty fields, and has no labels.
   const { runs, refuses, labels } = isApplication ? fields : { runs: {}, refuses: {}, ...fields, labels: {} };
   const report = parseReleaseReport(runs, refuses);
   if (report === undefined || !isRecordOf(labels, isString)) return undefined;
   const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : publishingNode(path);
-  return { ...report, name, labels: labels as Instance['labels'], entry: { key, modRevision } };
+  return { ...report, name, labels: labels as Instance['labels'] };
+}
+
+/** By the prefix of each configuration that they mention. */
+export function groupReports(reports: Iterable<InstanceReport>): Map<string, InstanceReport[]> {
+  const groups = new Map<string, InstanceReport[]>();
+  for (const report of reports) {
+    for (const prefix of Object.keys({ ...report.runs, ...report.refuses })) {
+      const group = groups.get(prefix) ?? [];
+      group.push(report);
+      groups.set(prefix, group);
+    }
+  }
+  return groups;
 }
 
 /** Sorted by name. All templates of a renderer, and an application of the same name, count as one subscriber. */
@@ -43,9 +97,9 @@ export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceR
   const prefix = decodeUtf8(state.prefix);
   if (prefix === undefined) return [];
   const byName = new Map<string, Part>();
-  for (const { name, labels, runs, refuses, entry } of reports) {
+  for (const { name, labels, runs, refuses, entry, reporter } of reports) {
     if (runs[prefix] === undefined && refuses[prefix] === undefined) continue;
-    const part = { name, labels, runs: runs[prefix] ?? 0, rejection: refuses[prefix], entry };
+    const part = { name, labels, runs: runs[prefix] ?? 0, rejection: refuses[prefix], entry, reporters: [reporter] };
     const other = byName.get(name);
     byName.set(name, other === undefined ? part : mergeParts(part, other));
   }
@@ -61,7 +115,9 @@ type Part = Omit<Subscriber, 'due'>;
 function mergeParts(a: Part, b: Part): Part {
   const order =
     (a.rejection?.release ?? -1) - (b.rejection?.release ?? -1) || a.entry.modRevision - b.entry.modRevision;
-  return { ...(order >= 0 ? a : b), labels: { ...a.labels, ...b.labels }, runs: Math.min(a.runs, b.runs) };
+  const labels = { ...a.labels, ...b.labels };
+  const reporters = [...a.reporters, ...b.reporters];
+  return { ...(order >= 0 ? a : b), labels, reporters, runs: Math.min(a.runs, b.runs) };
 }
 
 /** A subscriber can run the right release and still reject drift in the keys. */

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { isCanary, selectCanaries } from '../../model/releases/canary.ts';
 import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
-import { findDrift, type Plan, planChanges } from '../../model/releases/plan.ts';
+import { findDrift, type Plan, planRollback } from '../../model/releases/plan.ts';
 import { RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import {
   type Publication,
@@ -58,7 +58,7 @@ it('release values round-trip any bytes', () => {
   expect(decodeValues(record(JSON.parse(JSON.stringify(encoded))), PREFIX)).toEqual(values);
 });
 
-describe('planChanges', () => {
+describe('planRollback', () => {
   const target = record({ port: '1', pool: '5' });
   const baseline = (current: Record<string, string>) => ({
     prefix: '',
@@ -73,15 +73,15 @@ describe('planChanges', () => {
   });
 
   it('changes the keys that differ between the releases', () => {
-    const plan = planChanges(baseline({ port: '2', pool: '5', extra: 'x' }), target);
+    const plan = planRollback(baseline({ port: '2', pool: '5', extra: 'x' }), target);
     expect(listKeys(plan)).toEqual({ changes: ['extra', 'port'], conflicts: [] });
   });
 
   it('overwrites drift only with force', () => {
     const drifted = baseline({ port: '3', pool: '6', extra: 'x' });
     expect(findDrift(drifted)).toEqual(['pool', 'port']);
-    expect(listKeys(planChanges(drifted, target))).toEqual({ changes: ['extra'], conflicts: ['port'] });
-    expect(listKeys(planChanges(drifted, target, { force: true })).changes).toEqual(['extra', 'pool', 'port']);
+    expect(listKeys(planRollback(drifted, target))).toEqual({ changes: ['extra'], conflicts: ['pool', 'port'] });
+    expect(listKeys(planRollback(drifted, target, { force: true })).changes).toEqual(['extra', 'pool', 'port']);
   });
 });
 

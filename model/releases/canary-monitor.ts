@@ -1,0 +1,119 @@
+/**
+ * Judges a canary from repeated observations of its instances. It passes once all of them have run the release and been
+ * healthy for a whole period. It has no clock and does no I/O.
+ */
+import type { Subscriber } from './subscribers.ts';
+
+/** A restart or failed health check that begins later is not part of applying the release. */
+export const APPLY_WINDOW_MS = 60_000;
+/** An instance gets the length of the period to apply the release or to recover, within these bounds. */
+export const RECOVERY_MS_MIN = 10_000;
+export const RECOVERY_MS_MAX = 60_000;
+
+export type CanaryFault =
+  | { readonly kind: 'rejected'; readonly name: string; readonly why: string }
+  | { readonly kind: 'restarted' | 'vanished' | 'unhealthy' | 'not-applied'; readonly name: string };
+
+export type CanaryVerdict =
+  | { readonly kind: 'failed'; readonly fault: CanaryFault }
+  /** The period starts over when these instances are ready. */
+  | { readonly kind: 'waiting'; readonly names: readonly string[] }
+  | { readonly kind: 'healthy'; readonly sinceMs: number };
+
+/** An interruption is tolerated once, while the instance applies the release. */
+interface Interruption {
+  count: number;
+  /** Defined while it lasts. */
+  sinceMs: number | undefined;
+}
+
+interface Tracked {
+  /** By the key of each report: the last process, and its absence or replacement. */
+  readonly reports: Map<string, Interruption & { process: string }>;
+  readonly illness: Interruption;
+  appliedMs: number | undefined;
+  pendingSinceMs: number | undefined;
+  readySinceMs: number | undefined;
+}
+
+export class CanaryMonitor {
+  readonly #release: number;
+  readonly #periodMs: number;
+  readonly #canaries = new Map<string, Tracked>();
+
+  /** `canaries` are the selected instances, as they were before the canary started. */
+  constructor(release: number, canaries: readonly Subscriber[], periodMs: number) {
+    this.#release = release;
+    this.#periodMs = periodMs;
+    for (const { name, reporters } of canaries) {
+      this.#canaries.set(name, {
+        reports: new Map(reporters.map(({ key, process }) => [key, { process, count: 0, sinceMs: undefined }])),
+        illness: { count: 0, sinceMs: undefined },
+        appliedMs: undefined,
+        pendingSinceMs: undefined,
+        readySinceMs: undefined,
+      });
+    }
+  }
+
+  /** `unhealthy` names the instances whose service fails its health check. Instances that join later can only reject. */
+  observe(subscribers: readonly Subscriber[], unhealthy: { has(name: string): boolean }, nowMs: number): CanaryVerdict {
+    for (const { name, rejection } of subscribers) {
+      if (rejection?.release === this.#release)
+        return { kind: 'failed', fault: { kind: 'rejected', name, why: rejection.why } };
+    }
+    const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
+    const waiting: string[] = [];
+    let sinceMs = 0;
+    for (const [name, tracked] of this.#canaries) {
+      const kind = this.#update(tracked, byName.get(name), unhealthy.has(name), nowMs);
+      if (kind !== undefined) return { kind: 'failed', fault: { kind, name } };
+      if (tracked.readySinceMs === undefined) waiting.push(name);
+      else sinceMs = Math.max(sinceMs, tracked.readySinceMs);
+    }
+    return waiting.length > 0 ? { kind: 'waiting', names: waiting } : { kind: 'healthy', sinceMs };
+  }
+
+  /** Must be called after a gap in the observations. */
+  startOver(): void {
+    for (const tracked of this.#canaries.values()) tracked.readySinceMs = undefined;
+  }
+
+  #update(
+    tracked: Tracked,
+    subscriber: Subscriber | undefined,
+    isUnhealthy: boolean,
+    nowMs: number,
+  ): Exclude<CanaryFault['kind'], 'rejected'> | undefined {
+    const processes = new Map(subscriber?.reporters.map(({ key, process }) => [key, process]));
+    let isInterrupted = isUnhealthy;
+    for (const [key, report] of tracked.reports) {
+      const process = processes.get(key);
+      const isReplaced = process !== undefined && process !== report.process;
+      isInterrupted ||= process !== report.process;
+      if (!this.#tolerates(tracked, report, process !== report.process, nowMs))
+        return isReplaced ? 'restarted' : 'vanished';
+      if (isReplaced) Object.assign(report, { process, sinceMs: undefined });
+    }
+    if (!this.#tolerates(tracked, tracked.illness, isUnhealthy, nowMs)) return 'unhealthy';
+
+    const isApplied = subscriber?.runs === this.#release;
+    if (isApplied) tracked.appliedMs ??= nowMs;
+    tracked.pendingSinceMs = isApplied ? undefined : (tracked.pendingSinceMs ?? nowMs);
+    tracked.readySinceMs = isApplied && !isInterrupted ? (tracked.readySinceMs ?? nowMs) : undefined;
+    const isLate = nowMs - (tracked.pendingSinceMs ?? nowMs) > Math.max(this.#periodMs, RECOVERY_MS_MIN);
+    return isLate ? 'not-applied' : undefined;
+  }
+
+  #tolerates({ appliedMs }: Tracked, interruption: Interruption, isActive: boolean, nowMs: number): boolean {
+    if (!isActive) {
+      interruption.sinceMs = undefined;
+      return true;
+    }
+    if (interruption.sinceMs === undefined) {
+      interruption.sinceMs = nowMs;
+      if (++interruption.count > 1 || nowMs - (appliedMs ?? nowMs) > APPLY_WINDOW_MS) return false;
+    }
+    return nowMs - interruption.sinceMs <= Math.min(Math.max(this.#periodMs, RECOVERY_MS_MIN), RECOVERY_MS_MAX);
+  }
+}

@@ -1,0 +1,30 @@
+/** Who, besides its author, has written to a release record. */
+
+export interface Writer {
+  readonly name: string;
+  /** The name is the client's own, not that of a login or certificate. */
+  readonly claimed: boolean;
+}
+
+export interface Editors<W> {
+  readonly named: readonly W[];
+  /** Some writes are anonymous, or no longer recorded. */
+  readonly hasUnknown: boolean;
+}
+
+/** `writers` has the author of each rewrite that `ReleaseReader.listRewrites` found, or undefined if it is unknown. */
+export function listEditors<W extends Writer>(
+  creator: Writer | undefined,
+  writers: readonly (W | undefined)[],
+  isComplete: boolean,
+): Editors<W> {
+  const identify = ({ name, claimed }: Writer) => `${claimed} ${name}`;
+  const known = writers.filter((writer): writer is W => writer !== undefined && writer.name !== '');
+  const named = new Map(known.map((writer) => [identify(writer), writer]));
+  if (creator !== undefined) named.delete(identify(creator));
+  // A store that knows no author at all is etcd.
+  return {
+    named: [...named.values()],
+    hasUnknown: (creator !== undefined || known.length > 0) && (!isComplete || known.length < writers.length),
+  };
+}
