@@ -1,10 +1,10 @@
 /** The model's store interface over a client. */
 
-import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../core/util/bytes.ts';
-import type { Compare, KeyValue, RequestOp } from '../core/wire/messages.ts';
+import type { Compare, KeyValue, RequestOp, TxnResponse } from '../core/wire/messages.ts';
 import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
+import { isDenial, nameDenial, rethrowNamed } from './denial.ts';
 import { prefixRange } from './key.ts';
 import { readPages } from './pages.ts';
 import { del, get, put, unchanged, unchangedSince } from './txn.ts';
@@ -22,33 +22,45 @@ export class ClientStore implements Store {
 
   async get(keys: readonly ByteString[], revision = 0): Promise<Lookup> {
     const success = keys.map((key) => get({ key }, { revision }));
-    const { header, responses } = await this.#client.txn({ success }, this.#call);
+    const { header, responses } = await this.#txn({ success });
     const entries = responses.map(({ response_range }) => response_range?.kvs.map(toEntry)[0]);
     return { entries, revision: header?.revision ?? 0 };
   }
 
   async *list(prefix: ByteString, options: ListOptions = {}): AsyncGenerator<Entry[], void> {
-    const pages = readPages(this.#client, prefixRange(fromByteString(prefix)), { ...options, ...this.#call });
-    for await (const { kvs } of pages) yield kvs.map(toEntry);
+    const range = prefixRange(fromByteString(prefix));
+    try {
+      for await (const { kvs } of readPages(this.#client, range, { ...options, ...this.#call })) yield kvs.map(toEntry);
+    } catch (error) {
+      throw isDenial(error) ? nameDenial(error, 'read', range) : error;
+    }
   }
 
   async commit({ conditions, writes }: Transaction): Promise<boolean> {
     const request = { compare: conditions.map(toCompare), success: writes.map(toOperation) };
-    return (await this.#client.txn(request, this.#call)).succeeded;
+    return (await this.#txn(request)).succeeded;
   }
 
   async validate(writes: readonly Write[]): Promise<void> {
     // The store checks both branches, and without conditions this one never runs.
-    await this.#client.txn({ failure: writes.map(toOperation) }, this.#call);
+    await this.#txn({ failure: writes.map(toOperation) });
   }
 
   isPermissionDenied(error: unknown): error is Error {
-    return error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;
+    return isDenial(error);
+  }
+
+  #txn(request: { compare?: Compare[]; success?: RequestOp[]; failure?: RequestOp[] }): Promise<TxnResponse> {
+    const { success = [], failure = [] } = request;
+    return this.#client
+      .txn(request, this.#call)
+      .catch((error: unknown) => rethrowNamed(error, this.#client, [...success, ...failure], this.#call));
   }
 }
 
-export function toEntry({ key, value, create_revision, mod_revision }: KeyValue): Entry {
-  return { key, value: toByteString(value), createRevision: create_revision, modRevision: mod_revision };
+export function toEntry({ key, value, create_revision, mod_revision, lease, version }: KeyValue): Entry {
+  const revisions = { createRevision: create_revision, modRevision: mod_revision };
+  return { key, value: toByteString(value), ...revisions, leaseId: lease, version };
 }
 
 function toCompare({ key, isPrefix, operator, modRevision }: Condition): Compare {

@@ -3,7 +3,7 @@
  * in one transaction, so a change of several keys is never seen in parts.
  */
 import { hostname } from 'node:os';
-import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
@@ -11,7 +11,9 @@ import { sleep, within } from '../../lib/host/wait.ts';
 import { isOption, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
 import type { Instance } from '../../model/releases/canary.ts';
+import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
+import { isDenial, rethrowNamed } from '../denial.ts';
 import { type KeyRange, prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
@@ -65,8 +67,8 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #prefixes: readonly string[];
   readonly #schema: StandardSchema<T> | undefined;
   readonly #secretKeyFile: string | undefined;
-  /** Undefined when it has been told. */
-  #service: string | undefined;
+  readonly #service: string | undefined;
+  #hasTold = false;
   readonly #instance: Instance | undefined;
   /** Undefined if the program has not said who it is, or may not read releases. */
   #releases: ReleaseSubscription | undefined;
@@ -118,14 +120,21 @@ export class Config<T = ConfigTree> extends Live<T> {
     }
   }
 
-  /** Takes the values that this program should try before others, or else those for everyone. */
+  /** Uses the canaries of this instance if they are valid, or else the keys. */
   async #use(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
-    const trial = await this.#releases?.loadCanary(snapshot, signal);
-    const refusal = trial instanceof Error ? trial : trial && (await this.tried(trial));
-    if (trial === undefined || refusal !== undefined) {
-      await this.received(snapshot, () => this.#startEarlier(snapshot, signal));
+    const releases = this.#releases;
+    const all = releases?.canaries ?? [];
+    // One bad canary must not be blamed on those of other layers.
+    const attempts = [all, ...all.map((omitted) => all.filter((prefix) => prefix !== omitted))];
+    let rejection: Error | undefined;
+    for (const running of attempts.filter(({ length }) => length > 0)) {
+      const loaded = await releases!.loadCanary(snapshot, running, signal);
+      const error = loaded instanceof Error ? loaded : await this.tried(loaded);
+      if (error === undefined) return releases!.report(running, rejection, this.problem);
+      rejection ??= error;
     }
-    this.#releases?.report(refusal, this.problem);
+    await this.received(snapshot, () => this.#startEarlier(snapshot, signal));
+    releases?.report([], rejection, this.problem);
   }
 
   /** Keys that somebody has broken must not keep a program from starting: releases have values that have worked. */
@@ -141,7 +150,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (this.#instance === undefined) return undefined;
     // Most programs do not need it.
     const { ReleaseSubscription } = await import('./release-subscription.ts');
-    return new ReleaseSubscription(this.#client, this.#prefixes, this.#instance);
+    return new ReleaseSubscription(this.#client, this.#prefixes, this.#instance, this.#service);
   }
 
   protected async interpret({ layers }: Snapshot): Promise<T> {
@@ -171,8 +180,8 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   async #tell(signal: AbortSignal): Promise<void> {
     const service = this.#service;
-    this.#service = undefined;
-    if (service === undefined) return;
+    if (service === undefined || this.#hasTold) return;
+    this.#hasTold = true;
     // Most programs do not need it.
     const { keepReads } = await import('../discovery/reads.ts');
     const keys = this.#prefixes.map((prefix) => prefix || '/');
@@ -182,14 +191,12 @@ export class Config<T = ConfigTree> extends Live<T> {
   async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & KeyRange)[] }> {
     const ranges = this.#prefixes.map((prefix) => ({ ...defaults(RangeRequest), ...prefixRange(prefix) }));
     const success = [...ranges, ...(this.#releases?.ranges() ?? [])].map((request_range) => ({ request_range }));
-    const response = await this.#client.txn({ success }, { signal }).catch((error: unknown) => {
-      if (this.#releases === undefined || !isRefused(error)) throw error;
-      // A program that may only read its keys has them as before.
-      process.emitWarning(`cannot read releases for this configuration: ${error.message}`, 'RosterWarning');
-      this.#releases.close();
-      this.#releases = undefined;
-      return this.#client.txn({ success: success.slice(0, ranges.length) }, { signal });
+    const response = await this.#client.txn({ success }, { signal }).catch(async (error: unknown) => {
+      if (!isDenial(error) || !(await this.#dropDeniedReleases(error, signal))) {
+        await rethrowNamed(error, this.#client, success, { signal });
+      }
     });
+    if (response === undefined) return this.#read(signal);
     const { responses } = response;
     this.#releases?.read(responses.slice(ranges.length));
     const layers = this.#prefixes.map((prefix, index) => {
@@ -206,10 +213,20 @@ export class Config<T = ConfigTree> extends Live<T> {
     );
     return { snapshot: { revision: response.header!.revision, layers }, lists };
   }
-}
 
-const isRefused = (error: unknown): error is RosterError =>
-  error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;
+  /** A program that may only read its keys still gets them. Returns false if the releases were not the cause. */
+  async #dropDeniedReleases({ message }: Error, signal: AbortSignal): Promise<boolean> {
+    const releases = this.#releases;
+    if (releases === undefined) return false;
+    const { length } = releases.ranges();
+    if (await releases.dropDenied(signal)) return releases.ranges().length < length;
+    const prefixes = this.#prefixes.map((prefix) => CONFIGURATIONS_PREFIX + prefix).join(', ');
+    process.emitWarning(`cannot read releases for this configuration: ${message}: ${prefixes}`, 'RosterWarning');
+    releases.close();
+    this.#releases = undefined;
+    return true;
+  }
+}
 
 function instanceOf({ instance, labels }: ConfigOptions<unknown>): Instance | undefined {
   if (instance !== undefined) checkName('instance', instance);

@@ -1,13 +1,20 @@
-/** Reports which releases an application runs, in one key for all its configurations. Writes only changes. */
+/** Reports which releases an application runs; see model/releases/report.ts. Writes only changes. */
+import { hostname } from 'node:os';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
-import { type ApplicationReport, PROGRAMS_PREFIX, type Rejection } from '../../model/releases/report.ts';
+import {
+  type ApplicationReport,
+  formatSubscriberKey,
+  PROGRAMS_PREFIX,
+  type Rejection,
+} from '../../model/releases/report.ts';
+import { isDenial } from '../denial.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';
+import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 
-const TTL_SECONDS = 30;
 /** Instances that learn of a release together report it within this time. */
 const SPREAD_MS = 2_000;
 
@@ -19,9 +26,14 @@ export class ReleaseReporter {
   readonly #instance: Instance;
   readonly #runs = new Map<string, number>();
   readonly #rejections = new Map<string, Rejection>();
+  readonly #services = new Map<string, string | undefined>();
+  /** By prefix. */
+  readonly #scoped = new Map<string, SubscriberKey>();
   readonly #ended = new AbortController();
   #users = 0;
-  #kept: KeptKey | undefined;
+  #shared: KeptKey | undefined;
+  #isSharedDenied = false;
+  #hasWarned = false;
   #due = false;
 
   private constructor(client: KeyCalls, instance: Instance) {
@@ -39,12 +51,13 @@ export class ReleaseReporter {
     return report;
   }
 
-  update(prefix: string, { runs, rejection }: Outcome): void {
+  update(prefix: string, { runs, rejection }: Outcome, service: string | undefined): void {
+    this.#services.set(prefix, service ?? this.#services.get(prefix));
     const before = this.#content();
     if (runs !== undefined) this.#runs.set(prefix, runs);
     if (rejection === undefined) this.#rejections.delete(prefix);
     else this.#rejections.set(prefix, rejection);
-    if (this.#content() !== before || this.#kept === undefined) void this.#write();
+    if (this.#content() !== before || this.#shared === undefined) void this.#write();
   }
 
   close(): void {
@@ -65,22 +78,53 @@ export class ReleaseReporter {
 
   async #write(): Promise<void> {
     const { signal } = this.#ended;
-    if (this.#kept === undefined) {
+    if (this.#shared === undefined) {
       const key = PROGRAMS_PREFIX + this.#instance.name;
-      this.#kept = new KeptKey(this.#client, key, this.#content(), { ttlSeconds: TTL_SECONDS, signal });
+      this.#shared = new KeptKey(this.#client, key, this.#content(), { ttlSeconds: REPORT_TTL_SECONDS, signal });
       // Later problems are those of the store, which others report.
-      this.#kept.on('problem', () => {});
-      await this.#kept.start().catch(warn);
+      this.#shared.on('problem', () => {});
+      this.#writeScoped();
+      await this.#shared.start().catch((error: Error) => this.#noteSharedError(error));
     } else if (!this.#due) {
       this.#due = true;
       await sleep(Math.random() * SPREAD_MS, signal);
       this.#due = false;
-      if (!signal.aborted) await this.#kept.update(this.#content()).catch(warn);
+      if (signal.aborted) return;
+      this.#writeScoped();
+      await this.#shared.update(this.#content()).catch((error: Error) => this.#noteSharedError(error));
     }
+  }
+
+  /** A prefix without releases needs no report. */
+  #writeScoped(): void {
+    const { name, labels } = this.#instance;
+    for (const [prefix, service] of this.#services) {
+      const [runs, rejection] = [this.#runs.get(prefix) ?? 0, this.#rejections.get(prefix)];
+      if (runs === 0 && !rejection?.release && !this.#scoped.has(prefix)) continue;
+      const options = { signal: this.#ended.signal, onDenied: () => this.#warnOfDenial() };
+      const key =
+        this.#scoped.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
+      this.#scoped.set(prefix, key);
+      key.update({ runs, rejection, labels, node: hostname(), service });
+    }
+  }
+
+  #noteSharedError(error: Error): void {
+    if (isDenial(error)) {
+      this.#isSharedDenied = true;
+      this.#warnOfDenial();
+    } else if (!(error instanceof RosterError && error.status === GrpcStatus.CANCELLED)) warn(error.message);
+  }
+
+  /** Permission for either kind of report is enough. */
+  #warnOfDenial(): void {
+    const denied = [...this.#scoped.values()].find(({ isDenied }) => isDenied);
+    if (denied === undefined || !this.#isSharedDenied || this.#hasWarned) return;
+    this.#hasWarned = true;
+    warn(`permission denied: the user needs readwrite permission on ${denied.key}`);
   }
 }
 
-function warn(error: Error): void {
-  if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return;
-  process.emitWarning(`cannot report this instance's current release: ${error.message}`, 'RosterWarning');
+function warn(reason: string): void {
+  process.emitWarning(`cannot report this instance's current release: ${reason}`, 'RosterWarning');
 }

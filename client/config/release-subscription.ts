@@ -3,11 +3,19 @@ import { byteStringToUtf8, toByteString, utf8ToByteString } from '../../core/uti
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
 import { isOption } from '../../model/config/layers.ts';
-import { type Assignment, assignRelease, describeOutcome, loadRelease } from '../../model/releases/assignment.ts';
+import {
+  type Assignment,
+  assignRelease,
+  describeOutcome,
+  loadCanaryChanges,
+  loadRelease,
+} from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { parseState } from '../../model/releases/state.ts';
+import { decodeValues } from '../../model/releases/values.ts';
+import { filterReadable } from '../denial.ts';
 import { prefixRange } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
@@ -34,10 +42,17 @@ export class ReleaseSubscription {
   readonly #instance: Instance;
   readonly #reporter: ReleaseReporter;
   readonly #skipped = new SkippedKeys((first) => warnOfSkipped({ ...first, key: byteStringToUtf8(first.key) }));
+  readonly #service: string | undefined;
+  #ranges: readonly RangeRequest[];
   #assignments: readonly LayerAssignment[] = [];
   #startedWith: Fallback['runs'] | undefined;
 
-  constructor(client: KeyCalls, prefixes: readonly string[], instance: Instance) {
+  constructor(client: KeyCalls, prefixes: readonly string[], instance: Instance, service: string | undefined) {
+    this.#service = service;
+    this.#ranges = prefixes.map((prefix) => ({
+      ...defaults(RangeRequest),
+      ...prefixRange(CONFIGURATIONS_PREFIX + prefix),
+    }));
     this.#client = client;
     this.#prefixes = prefixes;
     this.#instance = instance;
@@ -45,11 +60,14 @@ export class ReleaseSubscription {
   }
 
   /** Must be read at the same revision as the values. */
-  ranges(): RangeRequest[] {
-    return this.#prefixes.map((prefix) => ({
-      ...defaults(RangeRequest),
-      ...prefixRange(CONFIGURATIONS_PREFIX + prefix),
-    }));
+  ranges(): readonly RangeRequest[] {
+    return this.#ranges;
+  }
+
+  /** Drops the layers whose releases the user may not read, such as a shared one. Returns false if none remains. */
+  async dropDenied(signal: AbortSignal): Promise<boolean> {
+    this.#ranges = await filterReadable(this.#client, this.#ranges, { signal });
+    return this.#ranges.length > 0;
   }
 
   read(responses: readonly ResponseOp[]): void {
@@ -70,13 +88,17 @@ export class ReleaseSubscription {
     this.#skipped.replace(invalid, 'not a valid release record');
   }
 
-  /** The snapshot with the canary's values, or why they are unreadable; undefined if this instance is not a canary. */
-  async loadCanary(snapshot: Snapshot, signal: AbortSignal): Promise<Snapshot | Error | undefined> {
-    if (this.#assignments.every(({ canary }) => canary === undefined)) return undefined;
+  /** The prefixes for which this instance is a canary. */
+  get canaries(): string[] {
+    return this.#assignments.filter(({ canary }) => canary !== undefined).map(({ prefix }) => prefix);
+  }
+
+  /** The snapshot with the changes of the canaries of `prefixes`, or why they are unreadable. */
+  async loadCanary(snapshot: Snapshot, prefixes: readonly string[], signal: AbortSignal): Promise<Snapshot | Error> {
     const layers = [...snapshot.layers];
     for (const [i, { prefix, canary }] of this.#assignments.entries()) {
-      if (canary === undefined) continue;
-      const layer = await this.#loadLayer(prefix, canary, signal);
+      if (canary === undefined || !prefixes.includes(prefix)) continue;
+      const layer = await this.#applyCanary({ prefix, values: layers[i]!.values }, canary, signal);
       if (layer instanceof Error) return layer;
       layers[i] = layer;
     }
@@ -110,13 +132,18 @@ export class ReleaseSubscription {
     this.#startedWith = runs;
   }
 
-  /** `canaryError`: why the canary's values cannot be used; `keysError`: why the keys cannot. */
-  report(canaryError: Error | undefined, keysError: Error | undefined): void {
+  /** `running`: the canaries in use. `rejection`: why the others are not. `keysError`: why the keys cannot be used. */
+  report(running: readonly string[], rejection: Error | undefined, keysError: Error | undefined): void {
     for (const assignment of this.#assignments) {
       const { prefix, canary } = assignment;
+      const canaryError = running.includes(prefix) ? undefined : rejection;
       const error = canary !== undefined && canaryError === undefined ? undefined : keysError?.message;
-      const { runs, rejection } = describeOutcome(assignment, { canaryError: canaryError?.message, error });
-      this.#reporter.update(prefix, { runs: runs ?? this.#startedWith?.get(prefix), rejection });
+      const outcome = describeOutcome(assignment, { canaryError: canaryError?.message, error });
+      this.#reporter.update(
+        prefix,
+        { ...outcome, runs: outcome.runs ?? this.#startedWith?.get(prefix) },
+        this.#service,
+      );
     }
     this.#startedWith = undefined;
   }
@@ -125,10 +152,30 @@ export class ReleaseSubscription {
     this.#reporter.close();
   }
 
+  async #applyCanary({ prefix, values }: Layer, release: number, signal: AbortSignal): Promise<Layer | Error> {
+    const changes = await loadCanaryChanges(
+      new ClientStore(this.#client, { signal }),
+      utf8ToByteString(prefix),
+      release,
+    );
+    if ('why' in changes) return new Error(`${prefix}: ${changes.why}`);
+    const options = new Map(Object.entries(values));
+    for (const [bytes, { before, value }] of changes) {
+      const key = byteStringToUtf8(bytes);
+      const name = key.slice(prefix.length);
+      if (!isOption(key, prefix, this.#prefixes) || options.get(name) !== (before && byteStringToUtf8(before)))
+        continue;
+      if (value === undefined) options.delete(name);
+      else options.set(name, byteStringToUtf8(value));
+    }
+    return { prefix, values: Object.fromEntries(options) };
+  }
+
   async #loadLayer(prefix: string, release: number, signal: AbortSignal): Promise<Layer | Error> {
-    const loaded = await loadRelease(new ClientStore(this.#client, { signal }), utf8ToByteString(prefix), release);
-    if (loaded.kind === 'unreadable') return new Error(`${prefix}: ${loaded.why}`);
-    const options = Array.from(loaded.values, ([key, value]) => [byteStringToUtf8(key), value] as const)
+    const bytes = utf8ToByteString(prefix);
+    const loaded = await loadRelease(new ClientStore(this.#client, { signal }), bytes, release);
+    if ('why' in loaded) return new Error(`${prefix}: ${loaded.why}`);
+    const options = Array.from(decodeValues(loaded, bytes), ([key, value]) => [byteStringToUtf8(key), value] as const)
       .filter(([key]) => isOption(key, prefix, this.#prefixes))
       .map(([key, value]) => [key.slice(prefix.length), byteStringToUtf8(value)]);
     return { prefix, values: Object.fromEntries(options) };

@@ -1,0 +1,75 @@
+/** Keeps an instance's report about one configuration in the store. */
+import { randomUUID } from 'node:crypto';
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { Backoff } from '../../lib/host/wait.ts';
+import type { SubscriberReport } from '../../model/releases/report.ts';
+import type { EtcdClient } from '../api.ts';
+import { isDenial } from '../denial.ts';
+import { KeptKeys } from '../presence/kept-keys.ts';
+import type { WantedPairs } from '../presence/lease-writer.ts';
+
+export const REPORT_TTL_SECONDS = 30;
+const RETRY_MIN_MS = 1_000;
+/** Users with the permissions of 0.2.0 are always denied, and should rarely ask. */
+const DENIED_RETRY_MS = 600_000;
+const RETRY_MAX_MS = 10_000;
+const PROCESS_ID = randomUUID();
+
+export interface SubscriberKeyOptions {
+  readonly signal?: AbortSignal;
+  onDenied?(): void;
+}
+
+export class SubscriberKey extends KeptKeys {
+  key: string;
+  protected override readonly title: string;
+  readonly #backoff: DenialBackoff;
+  readonly #onDenied: (() => void) | undefined;
+  #text = '';
+
+  constructor(client: EtcdClient, key: string, { signal, onDenied }: SubscriberKeyOptions = {}) {
+    const backoff = new DenialBackoff(RETRY_MIN_MS, RETRY_MAX_MS);
+    super(client, { ttlSeconds: REPORT_TTL_SECONDS, ...(signal && { signal }) }, { backoff });
+    this.key = key;
+    this.title = `key ${key}`;
+    this.#backoff = backoff;
+    this.#onDenied = onDenied;
+  }
+
+  get isDenied(): boolean {
+    return isDenial(this.problem);
+  }
+
+  update(report: Omit<SubscriberReport, 'process'>): void {
+    const text = JSON.stringify({ ...report, process: PROCESS_ID });
+    if (text === this.#text) return;
+    this.#text = text;
+    this.reconcile();
+  }
+
+  /** With `leaveKey`, it stays until its lease expires, for a successor. */
+  override close(leaveKey = false): Promise<void> {
+    return leaveKey ? this.handOver() : super.close();
+  }
+
+  protected override wanted(): WantedPairs {
+    return new Map([[this.key, Buffer.from(this.#text)]]);
+  }
+
+  /** Other problems are those of the store, which others report. */
+  protected override reportProblem(problem: Error, previous: Error | undefined): void {
+    // Workers on one host often share an instance name, and each must be seen to survive a canary.
+    const isTaken = problem instanceof RosterError && problem.status === GrpcStatus.ALREADY_EXISTS;
+    if (isTaken && !this.key.endsWith(PROCESS_ID)) this.key += `@${PROCESS_ID}`;
+    this.#backoff.isDenied = isDenial(problem);
+    if (isDenial(problem) && !isDenial(previous)) this.#onDenied?.();
+  }
+}
+
+class DenialBackoff extends Backoff {
+  isDenied = false;
+
+  override next(): number {
+    return this.isDenied ? DENIED_RETRY_MS : super.next();
+  }
+}
