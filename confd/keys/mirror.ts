@@ -2,6 +2,7 @@
  * The renderer's tree of keys, fed by one mirror per range. All keys of a snapshot are at the same revision of the store,
  * although the watches of the ranges advance independently.
  */
+import { isDenial } from '../../client/denial.ts';
 import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
 import { describeHolds, type HoldStatus } from '../../client/holds/report.ts';
 import type { KeyRange } from '../../client/key.ts';
@@ -26,9 +27,10 @@ import { Activity } from './activity.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
+import { findDirectoryScopes } from './narrow-scopes.ts';
 import { RetainedKeys } from './retained-keys.ts';
 import { inScope, mergeScopes, rangesWith, type ScopeRange } from './scope.ts';
-import { StoredKeys, type Values } from './stored-keys.ts';
+import { type Overlay, StoredKeys } from './stored-keys.ts';
 
 /** Limit on the ranges that are listed concurrently. */
 const LISTS_AT_ONCE = 16;
@@ -62,7 +64,7 @@ function unloaded({ start, end, scopes }: ScopeRange): MirrorRange {
 
 const isLoaded = (range: MirrorRange): boolean => range.checkpoint !== undefined;
 const toKeyRange = ({ start, end }: ScopeRange): KeyRange => ({ key: start, range_end: end });
-const nameOf = ({ scopes }: ScopeRange): string => JSON.stringify(scopes);
+const nameOf = ({ start, scopes }: ScopeRange): string => JSON.stringify([start, scopes]);
 
 /** Returns the key as text, or undefined if it is not UTF-8. */
 function keyText(key: ByteString): string | undefined {
@@ -96,6 +98,7 @@ export class Mirror implements KeySource {
   /** In key order. */
   #ranges: MirrorRange[] = [];
   #scopes: readonly string[] = [];
+  readonly #directoryScopes = new Set<string>();
 
   constructor(client: MirrorClient, log: Logger, options: MirrorOptions) {
     this.#manyKeys = options.manyKeys ?? MANY_KEYS;
@@ -143,7 +146,9 @@ export class Mirror implements KeySource {
   setScopes(scopes: Iterable<string>): void {
     const before = new Map(this.#ranges.map((range) => [nameOf(range), range]));
     this.#scopes = [...new Set(scopes)];
-    this.#ranges = mergeScopes(this.#scopes).map((range) => before.get(nameOf(range)) ?? unloaded(range));
+    this.#ranges = mergeScopes(this.#scopes, this.#directoryScopes).map(
+      (range) => before.get(nameOf(range)) ?? unloaded(range),
+    );
     // Ranges that are kept leave the map.
     const added = this.#ranges.filter((range) => !before.delete(nameOf(range)));
     const gone = [...before.values()];
@@ -222,9 +227,9 @@ export class Mirror implements KeySource {
     }
   }
 
-  /** Shows `values` in place of all keys below `prefix`, or the keys again without them. All at once. */
-  replace(prefix: string, values: Values | undefined): void {
-    this.#publish(this.#stored.replace(prefix, values), this.#newestRevision());
+  /** Replaces the overlay for the keys below `prefix`, or removes it. All at once. */
+  replace(prefix: string, overlay: Overlay | undefined): void {
+    this.#publish(this.#stored.replace(prefix, overlay), this.#newestRevision());
   }
 
   /** Stops all watches. Resolves when all background work has ended. */
@@ -348,8 +353,26 @@ export class Mirror implements KeySource {
     if (changes.length > 0) for (const listener of this.#listeners) listener(changes, revision);
   }
 
-  /** Lists `ranges` at one revision and updates the tree. Publishes only real differences. */
+  /** Narrows the ranges that the user may not read in full. In watch mode, their successors are loaded separately. */
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
+    try {
+      await this.#listAtOnce(ranges, signal);
+    } catch (error) {
+      if (!isDenial(error)) throw error;
+      const scopes = await findDirectoryScopes(
+        this.#client,
+        ranges.flatMap((range) => range.scopes),
+        signal,
+      );
+      if (scopes.every((scope) => this.#directoryScopes.has(scope))) throw error;
+      for (const scope of scopes) this.#directoryScopes.add(scope);
+      this.setScopes(this.#scopes);
+      await this.#list(this.watching ? ranges.filter(({ stop }) => !stop.signal.aborted) : this.#ranges, signal);
+    }
+  }
+
+  /** Lists `ranges` at one revision and updates the tree. Publishes only real differences. */
+  async #listAtOnce(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     await this.#held.load((key) => this.#rangeOf(key) !== undefined);
     const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;

@@ -1,9 +1,10 @@
 /**
- * Connects the renderer to model/releases. While this renderer is a canary, the release's values overlay the keys that
+ * Connects the renderer to model/releases. While this renderer is a canary, the release's changes overlay the keys that
  * templates see, until the canary ends or a template rejects them.
  */
 
 import type { EtcdClient } from '../../client/api.ts';
+import { filterReadable, isDenial, rethrowNamed } from '../../client/denial.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RETRY_MIN_MS, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
@@ -22,18 +23,20 @@ import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
-import { type Assignment, assignRelease, loadRelease } from '../../model/releases/assignment.ts';
+import { type Assignment, assignRelease, loadCanaryChanges } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CANARY_NAME } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { parseState } from '../../model/releases/state.ts';
 import { inScope } from './scope.ts';
-import type { Values } from './stored-keys.ts';
+import type { Overlay } from './stored-keys.ts';
 
 /** A renderer without permission to read releases asks again with backoff, up to this delay. */
 const DENIED_RETRY_MAX_MS = 60_000;
 /** Limit on the watches. With more, one for the records of all configurations is cheaper. */
 const RANGES_MAX = 20;
+/** etcd's limit on the operations of a transaction. */
+const READS_MAX = 128;
 
 export interface RendererAssignment extends Assignment {
   /** With a trailing slash. */
@@ -51,7 +54,7 @@ interface State extends RendererAssignment {
 export interface ReplaceableKeys {
   readonly tracker: FreshnessTracker;
   reach(revision: number, signal: AbortSignal): Promise<void>;
-  replace(prefix: string, values: Values | undefined): void;
+  replace(prefix: string, overlay: Overlay | undefined): void;
 }
 
 export class CanaryOverlay {
@@ -141,16 +144,37 @@ export class CanaryOverlay {
       const onDenied = (error: RosterError): number => this.#handleDenial(error);
       const options = { signal, tracker: this.#keys.tracker, source: this, onDenied };
       const ranges = recordRanges(this.#scopes);
-      const success = ranges.map((range) => get(range));
       const lists = await readConfirmed(options, async () => {
-        const response = await this.#client.txn({ success }, { signal });
-        const read = toLists(ranges, response);
+        const { read, revision } = await this.#read(ranges, signal);
         this.#records = new Map(read.flatMap(({ kvs }) => kvs).map((pair) => [nameOf(pair.key), textOf(pair)]));
-        await this.#settle(response.header?.revision ?? 0, signal);
+        await this.#settle(revision, signal);
         return read;
       });
       if (ranges.length === 0) options.tracker.forget(this);
       if (lists !== undefined) await waitForChange(this.#client, lists, options);
+    }
+  }
+
+  /** Leaves out what the user may not read, such as the records of outer prefixes. */
+  async #read(
+    separate: readonly KeyRange[],
+    signal: AbortSignal,
+  ): Promise<{ read: ReturnType<typeof toLists>; revision: number }> {
+    const list = async (ranges: readonly KeyRange[]) => {
+      const response = await this.#client.txn({ success: ranges.map((range) => get(range)) }, { signal });
+      return { read: toLists(ranges, response), revision: response.header?.revision ?? 0 };
+    };
+    try {
+      return await list(separate.length > RANGES_MAX ? [prefixRange(CONFIGURATIONS_PREFIX)] : separate);
+    } catch (error) {
+      const readable = isDenial(error) ? await filterReadable(this.#client, separate, { signal }) : [];
+      if (readable.length > 0 && readable.length <= READS_MAX) return list(readable);
+      return rethrowNamed(
+        error,
+        this.#client,
+        separate.map((range) => get(range)),
+        { signal },
+      );
     }
   }
 
@@ -180,8 +204,12 @@ export class CanaryOverlay {
 
   async #begin(state: State, release: number, signal: AbortSignal): Promise<void> {
     const { prefix } = state;
-    const loaded = await loadRelease(new ClientStore(this.#client, { signal }), utf8ToByteString(prefix), release);
-    if (loaded.kind === 'unreadable') {
+    const loaded = await loadCanaryChanges(
+      new ClientStore(this.#client, { signal }),
+      utf8ToByteString(prefix),
+      release,
+    );
+    if ('why' in loaded) {
       this.#log.warn({ prefix, release, why: loaded.why }, 'cannot read the canary release; using the current values');
       this.#end(prefix);
       this.#states.set(prefix, { ...state, canaryError: loaded.why });
@@ -189,10 +217,12 @@ export class CanaryOverlay {
     }
     this.#states.set(prefix, state);
     this.#log.info({ prefix, release }, 'running a canary release');
-    const values = Array.from(loaded.values, ([key, value]) => {
-      return [byteStringToUtf8(key), valueText(fromByteString(value))] as const;
+    const toText = (bytes: ByteString | undefined) =>
+      bytes === undefined ? undefined : valueText(fromByteString(bytes));
+    const changes = Array.from(loaded, ([key, { before, value }]) => {
+      return [byteStringToUtf8(key), { before: toText(before), value: toText(value) }] as const;
     });
-    this.#keys.replace(prefix, new Map(values));
+    this.#keys.replace(prefix, new Map(changes));
   }
 
   #end(prefix: string): void {
@@ -237,7 +267,6 @@ function recordRanges(scopes: readonly string[]): KeyRange[] {
       return folders.slice(1).flatMap((folder) => [folder, folder + CANARY_NAME]);
     }),
   );
-  if (below.size + around.size > RANGES_MAX) return [prefixRange(CONFIGURATIONS_PREFIX)];
   return [...[...below].map(prefixRange), ...Array.from(around, (key) => ({ key: keyBytes(key), range_end: '' }))];
 }
 

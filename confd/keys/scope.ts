@@ -35,21 +35,20 @@ export interface ScopeRange {
 }
 
 /** '0' is the character after '/': `[/web, /web0)` includes `/web`, `/web/...`, and few others. */
-function rangeOf(scope: string): { start: ByteString; end: ByteString } {
-  if (scope === '') return { start: '/', end: '0' };
-  const start = utf8ToByteString(scope);
-  return { start, end: `${start}0` };
+export function rangeOf(scope: string, isDirectory = false): { start: ByteString; end: ByteString } {
+  const path = utf8ToByteString(scope);
+  return { start: isDirectory || scope === '' ? `${path}/` : path, end: `${path}0` };
 }
 
 /**
  * Returns the fewest ranges that include all scopes, in key order. Scopes inside others are dropped, and overlapping
- * ranges are merged.
+ * ranges are merged. Of `directories`, only the keys below the path are included.
  */
-export function mergeScopes(scopes: Iterable<string>): ScopeRange[] {
+export function mergeScopes(scopes: Iterable<string>, directories: ReadonlySet<string> = new Set()): ScopeRange[] {
   const all = new Set(scopes);
   const ranges = [...all]
     .filter((scope) => !isInsideAny(scope, all))
-    .map((scope) => ({ ...rangeOf(scope), scopes: [scope] }))
+    .map((scope) => ({ ...rangeOf(scope, directories.has(scope)), scopes: [scope] }))
     .sort((a, b) => (a.start < b.start ? -1 : 1));
   const merged: { start: ByteString; end: ByteString; scopes: string[] }[] = [];
   for (const range of ranges) {

@@ -1,17 +1,23 @@
-/**
- * The keys of the store behind a tree. While a release is tried, the tree has its values below that prefix, and the keys
- * themselves are kept here.
- */
+/** The keys of the store behind a tree. During a canary, the tree shows its changes, and the real values are kept here. */
 import type { KeyValueText } from '../../lib/text/byte-text.ts';
 import { type Change, isCleanKey, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
-export type Values = ReadonlyMap<string, KeyValueText>;
+/** Undefined stands for a missing key. */
+type Value = KeyValueText | undefined;
+
+/** By key. `value` is shown for as long as the store has `before`. */
+export type Overlay = ReadonlyMap<string, { readonly before: Value; readonly value: Value }>;
+
+interface Overlaid {
+  readonly before: Value;
+  readonly value: Value;
+  stored: Value;
+}
 
 export class StoredKeys {
   readonly #tree: KeyTree;
-  /** By prefix, which ends with a slash. */
-  readonly #hidden = new Map<string, Map<string, KeyValueText>>();
+  readonly #overlaid = new Map<string, Overlaid>();
 
   constructor(tree: KeyTree) {
     this.#tree = tree;
@@ -19,50 +25,51 @@ export class StoredKeys {
 
   /** Returns undefined if the tree does not change. */
   set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
-    const hidden = this.#hiddenWith(key);
-    if (hidden === undefined) return this.#tree.set(key, value, isHeld);
-    if (!isHeld) hidden.set(key, value);
-    return undefined;
+    const overlaid = this.#overlaid.get(key);
+    if (overlaid === undefined) return this.#tree.set(key, value, isHeld);
+    return isHeld ? undefined : this.#store(key, overlaid, value);
   }
 
   /** Returns undefined if the tree does not change. */
   delete(key: string): Change | undefined {
-    const hidden = this.#hiddenWith(key);
-    if (hidden === undefined) return this.#tree.delete(key);
-    hidden.delete(key);
-    return undefined;
+    const overlaid = this.#overlaid.get(key);
+    return overlaid === undefined ? this.#tree.delete(key) : this.#store(key, overlaid, undefined);
   }
 
   /** All keys at or below a path. */
   under(path: string): string[] {
-    const shown = [...this.#tree.keysUnder(path)].filter((key) => this.#hiddenWith(key) === undefined);
-    const hidden = [...this.#hidden.values()].flatMap((keys) => [...keys.keys()]);
-    return [...shown, ...hidden.filter((key) => inScope(path, key))];
+    const keys = [...this.#tree.keysUnder(path)].filter((key) => !this.#overlaid.has(key));
+    for (const [key, { stored }] of this.#overlaid) if (stored !== undefined && inScope(path, key)) keys.push(key);
+    return keys;
   }
 
-  /** Shows `values` in place of all keys below `prefix`, or the keys again without them. */
-  replace(prefix: string, values: Values | undefined): Change[] {
-    const shown = this.#below(prefix);
-    const stored = this.#hidden.get(prefix) ?? shown;
-    if (values === undefined) this.#hidden.delete(prefix);
-    else this.#hidden.set(prefix, stored);
-    const wanted = values ?? stored;
-    const changes = [...shown.keys()].filter((key) => !wanted.has(key)).map((key) => this.#tree.delete(key));
-    for (const [key, value] of wanted) if (isCleanKey(key)) changes.push(this.#tree.set(key, value));
+  /** Replaces the overlay for the keys below `prefix`, or removes it. */
+  replace(prefix: string, overlay: Overlay = new Map()): Change[] {
+    const changes: (Change | undefined)[] = [];
+    for (const [key, { stored }] of this.#overlaid) {
+      if (!key.startsWith(prefix) || overlay.has(key)) continue;
+      this.#overlaid.delete(key);
+      changes.push(this.#show(key, stored));
+    }
+    for (const [key, change] of overlay) {
+      if (!isCleanKey(key)) continue;
+      const { stored } = this.#overlaid.get(key) ?? { stored: this.#tree.node(key)?.value };
+      const overlaid = { ...change, stored };
+      this.#overlaid.set(key, overlaid);
+      changes.push(this.#store(key, overlaid, stored));
+    }
     return changes.filter((change) => change !== undefined);
   }
 
-  #below(prefix: string): Map<string, KeyValueText> {
-    const found = new Map<string, KeyValueText>();
-    for (const key of this.#tree.keysUnder(prefix.slice(0, -1))) {
-      if (key.startsWith(prefix)) found.set(key, this.#tree.node(key)!.value!);
-    }
-    return found;
+  #store(key: string, overlaid: Overlaid, stored: Value): Change | undefined {
+    overlaid.stored = stored;
+    return this.#show(key, isSame(stored, overlaid.before) ? overlaid.value : stored);
   }
 
-  #hiddenWith(key: string): Map<string, KeyValueText> | undefined {
-    if (this.#hidden.size === 0) return undefined;
-    for (const [prefix, keys] of this.#hidden) if (key.startsWith(prefix)) return keys;
-    return undefined;
+  #show(key: string, value: Value): Change | undefined {
+    return value === undefined ? this.#tree.delete(key) : this.#tree.set(key, value);
   }
 }
+
+const isSame = (a: Value, b: Value): boolean =>
+  typeof a === 'object' && typeof b === 'object' ? Buffer.compare(a, b) === 0 : a === b;

@@ -191,7 +191,7 @@ async function openPublisher({ settings, opened, log }: Session): Promise<Publis
     opened.store instanceof Client
       ? new NodeReporter(opened.store, { node: nodeName, role: 'renderer', identity, log })
       : undefined;
-  return new Publisher(opened.store, { node: nodeName, withOutput: publish === 'output', reporter, log });
+  return new Publisher(opened.store, { node: nodeName, identity, withOutput: publish === 'output', reporter, log });
 }
 
 /** Otherwise no successor takes over the node record, and the renderer would be listed as unreachable. */

@@ -13,6 +13,7 @@ import { Backoff } from '../../lib/host/wait.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import { type PublishedTemplate, publishedKey } from '../../model/renderer-report.ts';
 import type { StatusPublisher } from '../render/renderer.ts';
+import { SubscriberReports } from './subscriber-reports.ts';
 
 export const LEASE_SECONDS = 30;
 /** Delay after a change, because several states often change together. */
@@ -27,6 +28,8 @@ const STEADY_MS = 60_000;
 export interface PublisherOptions {
   /** Name of this host in the keys. */
   node: string;
+  /** Tells the renderers of one host apart. */
+  identity?: string;
   /** Whether the outputs of the templates are published, too. */
   withOutput: boolean;
   /** Started with the first reports, and closed with the publisher. */
@@ -41,6 +44,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   readonly reporter: NodeReporter | undefined;
   protected override readonly title = 'the template reports';
   readonly #options: PublisherOptions;
+  readonly #subscribers: SubscriberReports;
   #read: () => readonly PublishedTemplate[] = () => [];
   /** By key, as of the last update. */
   #reports: ReadonlyMap<string, PublishedTemplate> = new Map();
@@ -56,6 +60,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     const watchPrefix = publishedKey(options.node, '');
     super(client, { ttlSeconds: LEASE_SECONDS }, { watchPrefix, allowWriteOnly: true, backoff });
     this.#options = options;
+    this.#subscribers = new SubscriberReports(client, options.node, options.identity ?? '');
     this.withOutput = options.withOutput;
     this.reporter = options.reporter;
     this.reporter?.addSources({ uses: () => listUsedServices([...this.#reports.values()]) });
@@ -75,7 +80,11 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   override async close(leaveKeys = false): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    await Promise.all([leaveKeys ? this.handOver() : super.close(), this.reporter?.close(leaveKeys)]);
+    await Promise.all([
+      leaveKeys ? this.handOver() : super.close(),
+      this.reporter?.close(leaveKeys),
+      this.#subscribers.close(leaveKeys),
+    ]);
   }
 
   protected override wanted(): WantedPairs {
@@ -85,7 +94,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   /** Warns once. The renderer itself reports an unreachable store. */
   protected override reportProblem({ cause }: Error): void {
     const { log } = this.#options;
-    const fields = { error: messageOf(cause) };
+    const fields = { error: messageOf(cause), prefix: publishedKey(this.#options.node, '') };
     if (this.#hasWarned || (cause instanceof RosterError && cause.kind === 'unreachable')) {
       log.debug(fields, 'cannot publish template status');
       return;
@@ -104,6 +113,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     const values = new Map(reports.map(([key, report]) => [key, Buffer.from(JSON.stringify(report))]));
     this.#reports = new Map(reports);
     this.reporter?.begin();
+    this.#subscribers.update([...this.#reports.values()]);
     if (isDeepStrictEqual(values, this.#values)) return;
     this.#values = values;
     this.reconcile();

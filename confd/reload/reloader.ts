@@ -42,6 +42,8 @@ export interface ReloaderSettings extends Secrecy {
   /** Limits concurrent reloads. */
   reloadSlots: { run<T>(task: () => Promise<T>): Promise<T> };
   children: SupervisedChildren;
+  /** The child process of these resources has exited unexpectedly. */
+  onCrash(members: ReadonlySet<Reloadable>, outcome: string): void;
   /** Fires when the program was told to stop, which waits for a running reload. */
   stopping: AbortSignal | undefined;
 }
@@ -68,7 +70,9 @@ export class Reloader {
     this.#settings = settings;
     this.#members = members;
     this.#onDue = onDue;
-    if (action?.kind === 'child') this.#child = settings.children.take(action.command, action.signal, settings.log);
+    if (action?.kind !== 'child') return;
+    this.#child = settings.children.take(action.command, action.signal, settings.log);
+    this.#child.onCrash = (outcome) => settings.onCrash(members, outcome);
   }
 
   /** Whether the last reload has failed, and not because of the new files. */

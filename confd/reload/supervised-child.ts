@@ -16,11 +16,16 @@ export const RESTART_MAX_MS = 30_000;
 /** Delay between SIGTERM and SIGKILL. */
 export const STOP_TIMEOUT_MS = 30_000;
 
+/** A child that exits this soon after the reload signal is taken to restart in order to load its files. */
+const SIGNAL_EXIT_MS = 10_000;
+
 export class SupervisedChild {
   readonly #command: Command;
   /** Signal for a reload; if undefined, a reload restarts the child. */
   readonly #signal: NodeJS.Signals | undefined;
   log: Logger = silentLogger;
+  onCrash: (outcome: string) => void = () => {};
+  #signalledMs = Number.NEGATIVE_INFINITY;
   #child: ChildProcess | undefined;
   #gone: Promise<void> = Promise.resolve();
   #wanted = false;
@@ -42,6 +47,7 @@ export class SupervisedChild {
     const child = this.#child;
     if (child !== undefined && this.#signal !== undefined) {
       child.kill(this.#signal);
+      this.#signalledMs = performance.now();
       return { ok: true, outcome: 'signalled', output: '' };
     }
     await this.stop();
@@ -102,5 +108,8 @@ export class SupervisedChild {
     this.#timer = setTimeout(() => {
       this.#start().catch((error: unknown) => this.#startAgain(messageOf(error), 0));
     }, pauseMs);
+    const isReload = performance.now() - this.#signalledMs < SIGNAL_EXIT_MS;
+    this.#signalledMs = Number.NEGATIVE_INFINITY;
+    if (!isReload) this.onCrash(outcome);
   }
 }

@@ -238,9 +238,9 @@ export class Renderer {
     return withFileErrors(templates, folder, this.#definitionErrors);
   }
 
-  #eachTemplate(): [PublishedTemplate, Progress][] {
+  #eachTemplate(entries = [...this.#sets.values()]): [PublishedTemplate, Progress][] {
     const folder = resourceFolder(this.#options.confDir);
-    return [...this.#sets.values()].flatMap(({ set, group }) => {
+    return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
       return set.describe(folder, group.retryAtMs, this.#index).map((template): [PublishedTemplate, Progress] => {
         if (isSettled && set.failed) return [template, 'failed'];
@@ -254,6 +254,15 @@ export class Renderer {
     const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
     if (isCanary) for (const [template, progress] of this.#eachTemplate()) this.#reports?.judge(template, progress);
     this.#publish();
+  }
+
+  #crashed(members: ReadonlySet<object>, outcome: string): void {
+    for (const [template, progress] of this.#eachTemplate(
+      [...this.#sets.values()].filter(({ set }) => members.has(set)),
+    )) {
+      // While a change is pending, the child still has the previous files.
+      if (progress === 'done') this.#reports?.judge({ ...template, error: `exec_cmd exited: ${outcome}` }, 'failed');
+    }
   }
 
   #publish(): void {
@@ -478,6 +487,7 @@ export class Renderer {
       children: this.#children,
       stopping: this.#options.stopping,
       onSettled: () => this.#settled(),
+      onCrash: (members, outcome) => this.#crashed(members, outcome),
     };
   }
 

@@ -37,7 +37,7 @@ describe('a release that renderers try', () => {
       const folder = join(shop.folder, host);
       for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name), { recursive: true });
       await writeFile(join(folder, 'templates/x'), 'port {{getv "/config/web/port"}} pool {{getv "/config/web/pool"}}');
-      const resource = `[template]\nsrc = "x"\ndest = "${shop.out(host)}"\nkeys = ${KEYS[host]}\n${more}`;
+      const resource = `[template]\nsrc = "x"\ndest = "${shop.out(host)}"\nkeys = ${KEYS[host]}\n${more.replace('DEST', shop.out(host))}`;
       await writeFile(join(folder, 'conf.d/x.toml'), resource);
       const argv = ['-watch', '-confdir', folder, '-publish', 'state', '-node-name', host];
       return runConfd(argv, stop.signal, { environment: {}, client: shop.client });
@@ -61,10 +61,9 @@ describe('a release that renderers try', () => {
     expect(stdout).toContain('on 1 of 2 instances (b)');
     await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(2) });
     expect([shop.read('a'), shop.read('b')]).toEqual(['port 1 pool 1', 'port 2 pool 2']);
-    // A key that is changed meanwhile does not mix with the release.
     await shop.put({ [`${P}port`]: '9' });
     await expect.poll(() => shop.read('a')).toBe('port 9 pool 1');
-    expect(shop.read('b')).toBe('port 2 pool 2');
+    await expect.poll(() => shop.read('b')).toBe('port 9 pool 2');
     await shop.put({ [`${P}port`]: '1' });
     await publish(`${P}@2`);
     await settled();
@@ -75,6 +74,7 @@ describe('a release that renderers try', () => {
 
   it.each([
     ['a check', 'check_cmd = "! grep 99 {{src}}"\n', /^x\.toml: check: ! grep 99/],
+    ['its child', `exec_cmd = "! grep 99 DEST && exec sleep 60"\n`, /^x\.toml: exec_cmd exited: exit status 1/],
     ['the reload', 'reload_cmd = "! grep 99 {{dest}}"\n', /^x\.toml: reload: /],
     ['the reload, with a rollback', 'reload_cmd = "! grep 99 {{dest}}"\nrollback = true\n', /^x\.toml: reload: /],
   ])('ends on the host where %s refuses it', async (_name, more, why) => {

@@ -1,0 +1,51 @@
+/** Merges what a renderer's templates run into one report per configuration; see model/releases/report.ts. */
+import { createHash } from 'node:crypto';
+import type { EtcdClient } from '../../client/api.ts';
+import { SubscriberKey } from '../../client/config/subscriber-key.ts';
+import { formatSubscriberKey, type Rejection } from '../../model/releases/report.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
+
+export class SubscriberReports {
+  readonly #client: EtcdClient;
+  readonly #node: string;
+  readonly #identity: string;
+  /** By prefix. */
+  readonly #keys = new Map<string, SubscriberKey>();
+
+  /** `identity` tells the renderers of one node apart, and stays the same across restarts. */
+  constructor(client: EtcdClient, node: string, identity: string) {
+    this.#client = client;
+    this.#node = node;
+    this.#identity = createHash('sha256').update(identity).digest('hex').slice(0, 8);
+  }
+
+  update(templates: readonly PublishedTemplate[]): void {
+    const merged = new Map<string, { runs: number; rejection: Rejection | undefined }>();
+    for (const { runs = {}, refuses = {} } of templates) {
+      for (const prefix of Object.keys({ ...runs, ...refuses })) {
+        const [own, other] = [{ runs: runs[prefix] ?? 0, rejection: refuses[prefix] }, merged.get(prefix)];
+        const isNewer = (own.rejection?.release ?? -1) > (other?.rejection?.release ?? -1);
+        merged.set(prefix, {
+          runs: Math.min(own.runs, other?.runs ?? own.runs),
+          rejection: (isNewer ? own : other)?.rejection,
+        });
+      }
+    }
+    for (const [prefix, key] of this.#keys) {
+      if (merged.has(prefix)) continue;
+      this.#keys.delete(prefix);
+      void key.close();
+    }
+    for (const [prefix, report] of merged) {
+      const key =
+        this.#keys.get(prefix) ??
+        new SubscriberKey(this.#client, formatSubscriberKey(prefix, this.#node, this.#identity));
+      this.#keys.set(prefix, key);
+      key.update({ ...report, labels: {}, node: this.#node });
+    }
+  }
+
+  async close(leaveKeys: boolean): Promise<void> {
+    await Promise.all([...this.#keys.values()].map((key) => key.close(leaveKeys)));
+  }
+}
