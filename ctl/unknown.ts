@@ -11,11 +11,11 @@ export function unknownText(complaint: string, word: string, known: Iterable<str
 
 /** Commands that users of other programs expect, and what does it here. */
 const ELSEWHERE: Readonly<Record<string, string>> = {
-  rollback: 'config publish PREFIX@N',
-  revert: 'config publish PREFIX@N',
-  undo: 'config publish PREFIX@N',
-  abort: 'config publish PREFIX@N',
-  promote: 'config publish PREFIX@N',
+  rollback: 'config rollback',
+  revert: 'config rollback',
+  undo: 'config rollback',
+  abort: 'config abort',
+  promote: 'config promote',
   deploy: 'config publish PREFIX@N',
   release: 'config publish PREFIX -m REASON',
   set: 'config publish PREFIX NAME=VALUE -m REASON',

@@ -9,17 +9,17 @@ import { toEntry } from '../../client/model-store.ts';
 import { readPages } from '../../client/pages.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { APPLY_PREFIX } from '../../model/prefixes.ts';
-import { EMPTY_PLAN, findDrift, needsRelease } from '../../model/releases/plan.ts';
+import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../model/releases/plan.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
 import { unsupported } from '../output/print.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
-import { showOutcome } from '../releases/outcome.ts';
+import { type Outcome, showOutcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration } from '../releases/releases.ts';
-import { refuseMisfits } from '../schema/schema-check.ts';
+import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
 import { shownKey } from '../state/change-text.ts';
 import { ChangeWriter } from '../state/change-writer.ts';
 import type { Change, Wanted } from '../state/changes.ts';
@@ -117,7 +117,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     flags,
   );
   showConflicts(context, conflicts, flags);
-  await refuseMisfits(context, changes);
+  await refuseMisfits(context, prefix, changes);
   if (flags.plan === true) {
     context.print('Plan only: nothing was changed.');
     if (changes.length + conflicts.length > 0) context.exitCode = DIFFERS;
@@ -159,10 +159,11 @@ async function release(
     context.print('Nothing to change.');
     return;
   }
+  await checkRelease(context, prefix, applyChanges(configuration, planned));
   const { name: applied, canary } = flags;
   const promoteAfter = readPromoteAfter(flags);
   const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied };
-  const start = async (lease: bigint): Promise<number> => {
+  const start = async (lease: bigint): Promise<Outcome> => {
     // The plan has been shown.
     const options = { plan: EMPTY_PLAN, canary, lease };
     const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
@@ -170,7 +171,7 @@ async function release(
     if (canary === undefined)
       context.print(`Published release ${outcome.release} of ${shownKey(prefix)} to all instances.`);
     else showOutcome(context, prefix, outcome, flags);
-    return outcome.release;
+    return outcome;
   };
   if (promoteAfter === undefined) await start(0n);
   else await autoPromote(context, prefix, promoteAfter, start);

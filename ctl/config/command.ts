@@ -18,6 +18,7 @@ import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { addPublishCommand } from '../releases/publish-command.ts';
 import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
 import { addStatusCommand } from '../releases/status.ts';
+import { addTransitionCommands } from '../releases/transition-commands.ts';
 import { addSchemaCommand } from '../schema/schema.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
@@ -41,6 +42,7 @@ interface ShowFlags {
 export function addConfigCommand(program: Command, context: Context): void {
   const config = program.command('config').description('Manages configuration releases, schemas and secrets');
   addPublishCommand(config, context);
+  addTransitionCommands(config, context);
   addStatusCommand(config, context);
   addSchemaCommand(config, context);
   addSealCommand(config, context);

@@ -1,28 +1,32 @@
 /**
- * `--promote-after`: monitors a canary, and promotes it after a quiet period or aborts it. The canary record is on a
+ * `--promote-after`: monitors a canary, and promotes it after a healthy period or aborts it. The canary record is on a
  * lease of this command, so the canary ends if the command dies.
  */
 import { type Command, Option } from 'commander';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
-import { sleep } from '../../lib/host/wait.ts';
-import { type CanaryFailure, canaryFailure } from '../../model/releases/subscribers.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { plural } from '../state/plan.ts';
+import { printable } from '../output/columns.ts';
+import { ProgressBar } from '../output/progress-bar.ts';
+import { CanaryWatch } from './canary-watch.ts';
+import type { Outcome } from './outcome.ts';
 import { endCanary } from './publish.ts';
-import { openReader } from './releases.ts';
 
 const LEASE_SECONDS = 15;
-const POLL_MS = 500;
 
 export interface AutoPromoteFlags {
   canary?: string;
   promoteAfter?: string;
   /** The former name of --promote-after. */
   everyoneAfter?: string;
+  check?: string;
+  /** False with --no-service. */
+  service?: string | false;
 }
 
 interface PromoteAfter {
+  readonly check: string | undefined;
+  readonly service: string | false | undefined;
   /** The name that the user typed, for error messages. */
   readonly flag: string;
   readonly after: string;
@@ -32,66 +36,57 @@ export function addAutoPromoteFlags(command: Command): Command {
   return command
     .option(
       '--promote-after <duration>',
-      'monitor the canary for this long, such as 10m; promote it if healthy or abort it if not ' +
-        '(alias: --everyone-after)',
+      'promote the canary once it has been healthy this long, such as 10m; otherwise abort it (alias: --everyone-after)',
     )
+    .option('--check <command>', 'with --promote-after: run this shell command every 10s; abort if it fails')
+    .option('--service <name>', "with --promote-after: abort if this service fails its health check on a canary's node")
+    .option('--no-service', 'with --promote-after: ignore the health checks of services')
     .addOption(new Option('--everyone-after <duration>').hideHelp());
 }
 
 /** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */
-export function readPromoteAfter({ canary, promoteAfter, everyoneAfter }: AutoPromoteFlags): PromoteAfter | undefined {
+export function readPromoteAfter(flags: AutoPromoteFlags): PromoteAfter | undefined {
+  const { canary, promoteAfter, everyoneAfter, check, service } = flags;
   if (promoteAfter !== undefined && everyoneAfter !== undefined) {
     throw new CommandError('--everyone-after is an alias of --promote-after; specify only one', Exit.BAD_ARGUMENTS);
   }
   const after = promoteAfter ?? everyoneAfter;
+  for (const [name, value] of Object.entries({ check, service })) {
+    if (value !== undefined && after === undefined)
+      throw new CommandError(`--${name} requires --promote-after`, Exit.BAD_ARGUMENTS);
+    if (value !== false && value?.trim() === '')
+      throw new CommandError(`--${name} must not be empty`, Exit.BAD_ARGUMENTS);
+  }
   if (after === undefined) return undefined;
   const flag = promoteAfter === undefined ? '--everyone-after' : '--promote-after';
   if (canary === undefined) throw new CommandError(`${flag} requires --canary`, Exit.BAD_ARGUMENTS);
-  return { flag, after };
+  return { flag, after, check, service };
 }
 
-/** `start` starts the canary on the lease, and returns its release number. */
+/** `start` starts the canary on the lease. */
 export async function autoPromote(
   context: Context,
   prefix: ByteString,
-  { flag, after }: PromoteAfter,
-  start: (lease: bigint) => Promise<number>,
+  options: PromoteAfter,
+  start: (lease: bigint) => Promise<Outcome | undefined>,
 ): Promise<void> {
-  const quietMs = parseDuration(after);
-  if (quietMs === undefined || quietMs <= 0) {
-    throw new CommandError(`${flag} ${after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
+  const periodMs = parseDuration(options.after);
+  if (periodMs === undefined || periodMs <= 0) {
+    throw new CommandError(`${options.flag} ${options.after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
   }
-  const { signal } = context.call;
-  const reader = openReader(context);
-  const lease = await context.client.keepLease(LEASE_SECONDS, { signal });
+  const lease = await context.client.keepLease(LEASE_SECONDS, { signal: context.call.signal });
   try {
-    const release = await start(lease.id);
-    const deadline = performance.now() + quietMs;
-    for (;;) {
-      const state = await reader.readState(prefix);
-      if (state.kind !== 'canary' || state.canary.release !== release) {
-        throw new CommandError(`another client promoted or aborted the canary for release ${release}`);
-      }
-      const failure = canaryFailure(state, await reader.readSubscribers(state));
-      if (failure?.kind === 'rejected' || performance.now() >= deadline) {
-        await endCanary(context, prefix, failure === undefined ? release : state.record.release);
-        if (failure === undefined) return;
-        throw new CommandError(describeFailure(failure, release, after));
-      }
-      await sleep(Math.min(POLL_MS, Math.max(deadline - performance.now(), 0)), signal);
-      signal.throwIfAborted();
-    }
+    const started = await start(lease.id);
+    if (started?.kind !== 'canary') return;
+    const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
+    const onProgress = (ms: number) => bar.show(ms, periodMs, (each) => `${Math.floor(each / 1_000)}s`);
+    const watch = new CanaryWatch(context, { ...options, ...started, prefix, periodMs, lost: lease.lost, onProgress });
+    const { state, problem } = await watch.decide().finally(() => bar.end());
+    await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
+    if (problem !== undefined) throw new CommandError(printable(problem));
   } finally {
     await lease.revoke().catch(() => {
       // It expires.
     });
   }
-}
-
-function describeFailure(failure: CanaryFailure, release: number, after: string): string {
-  if (failure.kind === 'rejected') return `${failure.name} rejected release ${release}: ${failure.why}`;
-  if (failure.kind === 'no-instances') return `no canary instances remain for release ${release}`;
-  const { names } = failure;
-  const others = names.length > 1 ? ` and ${plural(names.length - 1, 'other instance')}` : '';
-  return `instance ${names[0]}${others} did not apply release ${release} within ${after}`;
 }

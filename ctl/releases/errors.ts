@@ -45,7 +45,12 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
     case 'canary-in-progress':
       return {
         message: `canary in progress for release ${problem.canary} of ${name}: nothing was changed`,
-        hint: `promote it (publish ${name}@${problem.canary}) or abort it (publish ${name}@${problem.stable})`,
+        hint: `run rosterctl config promote ${name} or rosterctl config abort ${name}`,
+      };
+    case 'interrupted':
+      return {
+        message: `${name} changed during the rollback, after ${problem.written} of ${plural(problem.changes, 'change')}`,
+        hint: 'the configuration is partly rolled back; run the same command again to finish',
       };
     case 'no-stable-release':
       return {

@@ -4,9 +4,12 @@ import type { Author } from '../../client/index.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
+import { listEditors } from '../../model/releases/editors.ts';
 import { findDrift } from '../../model/releases/plan.ts';
+import type { ReleaseReader, StoredRelease } from '../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import type { Context } from '../context.ts';
+import { printable } from '../output/columns.ts';
 import { keyJson } from '../output/text.ts';
 import { shownWho, wrapped } from '../past/history-table.ts';
 import { shortTime } from '../past/time.ts';
@@ -17,6 +20,8 @@ import { describeSource, hasReleases, loadConfiguration, openReader } from './re
 interface Row {
   readonly release: number;
   readonly author: Author;
+  /** Others who have rewritten the record, for example by ending its canary. */
+  readonly editors: readonly Author[];
   readonly message: string;
   readonly again: number | undefined;
   /** Describes the release that this one republishes; '' for none. */
@@ -39,12 +44,14 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     throw error;
   }
   const configuration = await loadConfiguration(context, prefix);
-  const found = await openReader(context).readHistory(prefix, configuration.revision);
+  const reader = openReader(context);
+  const found = await reader.readHistory(prefix, configuration.revision);
   const authors = await authorsOf(
     context.client,
     found.map(({ creation }) => ({ key: creation.key, mod_revision: creation.modRevision })),
     context.call,
   );
+  const editors = await Promise.all(found.map((release, i) => findEditors(context, reader, release, authors[i]!)));
   const records = new Map(found.map(({ number, record }) => [number, record]));
   const rows = found.map(({ number: release, record }, i): Row => {
     const { message, by, at, again, canary = '', ended } = record;
@@ -55,12 +62,29 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     const isCanary = getCanaryRelease(configuration) === release;
     const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isCanary ? '' : ', ended'}`;
     const source = again === undefined ? '' : describeSource(again, records.get(again));
-    return { release, author: author as Author, message, again, source, current, only };
+    return { release, author: author as Author, editors: editors[i]!, message, again, source, current, only };
   });
   const drifted = findDrift(configuration);
   if (context.globals.format === 'json') printJson(context, prefix, rows, drifted);
   else printTable(context, prefix, rows, drifted);
   return true;
+}
+
+const UNKNOWN_WRITER: Author = { time: undefined, name: 'unknown users', kind: 'unknown', reason: undefined };
+
+async function findEditors(
+  { client, call }: Context,
+  reader: ReleaseReader,
+  release: StoredRelease,
+  creator: Author,
+): Promise<Author[]> {
+  const { writes, isComplete } = await reader.listRewrites(release);
+  const changes = writes.map(({ key, modRevision }) => ({ key, mod_revision: modRevision }));
+  const toWriter = (author: Author) =>
+    author.time === undefined ? undefined : { author, name: author.name ?? '', claimed: author.kind === 'claimed' };
+  const writers = (await authorsOf(client, changes, call)).map(toWriter);
+  const { named, hasUnknown } = listEditors(toWriter(creator), writers, isComplete);
+  return [...named.map(({ author }) => author), ...(hasUnknown ? [UNKNOWN_WRITER] : [])];
 }
 
 function printTable(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
@@ -69,7 +93,7 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
     `${current ? '* ' : ''}${release}`,
     shortTime(author.time!, now),
     shownWho(author),
-    only || 'all',
+    printable(only) || 'all',
   ]);
   const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
@@ -80,8 +104,12 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
   const isBeside = width - messageColumn >= MESSAGE_MIN;
   const indent = ' '.repeat(isBeside ? messageColumn : widths[0]! + 2 * GAP.length);
   context.print(isBeside ? `${start(head)}MESSAGE` : start(head).trimEnd());
-  for (const [i, { message, source }] of rows.entries()) {
-    const lines = wrapped(`${message} ${source}`.trim(), Math.max(width - indent.length, MESSAGE_MIN));
+  for (const [i, { message, source, editors }] of rows.entries()) {
+    const edited = editors.length === 0 ? '' : `(also written by ${editors.map(shownWho).join(', ')})`;
+    const lines = wrapped(
+      [printable(message), source, edited].filter(Boolean).join(' '),
+      Math.max(width - indent.length, MESSAGE_MIN),
+    );
     const beside = isBeside ? (lines.shift() ?? '') : '';
     context.print((start(cells[i]!) + beside).trimEnd());
     for (const line of lines) context.print(indent + line);
@@ -93,9 +121,13 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
 
 function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
   const name = (key: ByteString) => keyJson(byteStringToText(key));
-  const releases = rows.map(({ release, author: { time, name: by }, message, again, current, only }) => {
-    const more = { ...(again !== undefined && { again }), ...(only !== '' && { only }) };
-    return { release, at: time!.toISOString(), by, message, ...more, current };
+  const releases = rows.map(({ release, author: { time, name: by, kind }, editors, message, again, current, only }) => {
+    const more = {
+      ...(again !== undefined && { again }),
+      ...(only !== '' && { only }),
+      ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
+    };
+    return { release, at: time!.toISOString(), by, message, ...more, current, verified: kind === 'user' };
   });
   context.print(JSON.stringify({ prefix: name(prefix), releases, changed: drifted.map(name) }));
 }

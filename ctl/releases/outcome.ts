@@ -1,11 +1,13 @@
-/** What `config publish` prints. */
+/** What the commands that change releases print. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import type { CanarySelection } from '../../model/releases/canary.ts';
 import type { Change, Plan } from '../../model/releases/plan.ts';
 import type { Release } from '../../model/releases/release.ts';
+import type { Subscriber } from '../../model/releases/subscribers.ts';
 import { showConflicts } from '../apply/conflicts.ts';
 import type { Context } from '../context.ts';
+import { printable } from '../output/columns.ts';
 import { keyJson } from '../output/text.ts';
 import { changeJson, changeLines, shownKey } from '../state/change-text.ts';
 import type { Change as PairChange } from '../state/changes.ts';
@@ -22,7 +24,14 @@ export type Outcome =
   | { kind: 'unchanged'; release: number }
   /** `keys`: number of keys, for a release without changes. */
   | { kind: 'stable'; release: number; plan: Plan; keys: number; source: Release | undefined }
-  | { kind: 'canary'; release: number; plan: Plan; selection: CanarySelection; stable: number }
+  | {
+      kind: 'canary';
+      release: number;
+      plan: Plan;
+      selection: CanarySelection;
+      stable: number;
+      canaries: readonly Subscriber[];
+    }
   | { kind: 'aborted'; release: number; canary: number };
 
 const NAMES_MAX = 10;
@@ -34,11 +43,15 @@ export function showPlanned(context: Context, prefix: ByteString, plan: Plan, fl
     return;
   }
   printChanges(context, plan, flags);
-  showDriftConflicts(context, plan, flags);
+  showDriftConflicts(context, prefix, plan, flags);
   context.print('Plan only: nothing was changed.');
 }
 
-export function showDriftConflicts(context: Context, plan: Plan, flags: PrintFlags): void {
+export function showDriftConflicts(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
+  if (context.globals.format === 'json') {
+    printJson(context, prefix, { release: null, names: [], plan }, flags);
+    return;
+  }
   const conflicts = plan.conflicts.map((change) => ({
     change: toPairChange(change),
     why: 'changed outside a release',
@@ -84,12 +97,12 @@ function linesOf(prefix: string, outcome: Outcome): string[] {
   }
   const { stable } = outcome;
   const { names, size } = outcome.selection;
-  const shown = names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
+  const shown = names.slice(0, NAMES_MAX).map(printable).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
   return [
     `Started a canary for release ${release} of ${prefix} on ${size} instances (${shown}).`,
     `Other instances stay on release ${stable}.`,
-    `  To promote:  rosterctl config publish ${prefix}@${release}`,
-    `  To abort:    rosterctl config publish ${prefix}@${stable}`,
+    `  To promote:  rosterctl config promote ${prefix}`,
+    `  To abort:    rosterctl config abort ${prefix}`,
   ];
 }
 
@@ -107,6 +120,10 @@ function printJson(
   { release, names, plan }: { release: number | null; names: readonly string[]; plan: Plan | undefined },
   { keysOnly }: PrintFlags,
 ): void {
-  const changes = (plan?.changes ?? []).map((change) => changeJson(toPairChange(change), keysOnly));
-  context.print(JSON.stringify({ prefix: keyJson(byteStringToText(prefix)), release, canary: names, changes }));
+  const toJson = (list: readonly Change[] = []) => list.map((change) => changeJson(toPairChange(change), keysOnly));
+  const lists = {
+    changes: toJson(plan?.changes),
+    ...(plan?.conflicts.length && { conflicts: toJson(plan.conflicts) }),
+  };
+  context.print(JSON.stringify({ prefix: keyJson(byteStringToText(prefix)), release, canary: names, ...lists }));
 }

@@ -31,13 +31,13 @@ export function addPublishCommand(config: Command, context: Context): void {
       `
 A release records all values under the prefix, with an author, time and message.
 Clients can still read the keys as usual. <prefix>@N, such as /config/web/@2,
-refers to release N. Publish it to roll back, or to promote or abort a canary.
+refers to release N. See also config promote, config abort and config rollback.
 
 Examples:
   $ rosterctl config publish /config/web/ -m "First release"
   $ rosterctl config publish /config/web/ port=9090 db/pool=20 -m "Scale up"
   $ rosterctl config publish /config/web/ db/pool=50 -m Sale --canary 10%
-  $ rosterctl config publish /config/web/@1 -m "Port 9090 is blocked"
+  $ rosterctl config publish /config/web/@2 --canary 50% --promote-after 10m
   $ rosterctl config publish /config/web/ --from /config/test/ 'db/*' -m Sale`,
     )
     .action((args: string[], flags: CommandFlags) => runPublish(context, args, flags));

@@ -1,8 +1,16 @@
 /** Turns a request to publish into a transition of model/releases, and retries if another client was faster. */
 import { ownName } from '../../client/own-name.ts';
-import type { ByteString } from '../../core/util/bytes.ts';
 import { type CanarySelection, parseSelector, selectCanaries } from '../../model/releases/canary.ts';
-import { type Edits, EMPTY_PLAN, needsRelease, type Plan, planChanges, planEdits } from '../../model/releases/plan.ts';
+import {
+  applyChanges,
+  type Edits,
+  EMPTY_PLAN,
+  needsRelease,
+  type Plan,
+  planEdits,
+  planPromotion,
+  planRollback,
+} from '../../model/releases/plan.ts';
 import {
   assertCanaryAllowed,
   assertNoCanary,
@@ -15,11 +23,20 @@ import {
   prepareRetarget,
 } from '../../model/releases/publication.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
-import type { Release, ReleaseRecord } from '../../model/releases/release.ts';
-import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState } from '../../model/releases/state.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
+import {
+  type CanaryState,
+  getCanaryRelease,
+  getNextRelease,
+  getStableRelease,
+  type ReleaseState,
+} from '../../model/releases/state.ts';
+import type { Subscriber } from '../../model/releases/subscribers.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
+import { printable } from '../output/columns.ts';
+import { ProgressBar } from '../output/progress-bar.ts';
 import { askLine } from '../prompt.ts';
-import { refuseMisfits } from '../schema/schema-check.ts';
+import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
 import { shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
 import { rethrowForUser } from './errors.ts';
@@ -46,6 +63,8 @@ interface PublishRequest {
   readonly flags: PublishFlags;
   /** Of the canary record; 0n for none. */
   readonly lease: bigint;
+  /** The canary that must be in progress; null if there must be none. */
+  readonly expectedCanary?: number | null;
 }
 
 const ATTEMPTS_MAX = 10;
@@ -54,17 +73,23 @@ export function getAuthor({ globals, io }: Context): string {
   return globals.credentials.user ?? globals.author ?? ownName(io.env);
 }
 
-/** Promotes if `release` is the canary, and aborts if it is the stable release. */
-export function endCanary(context: Context, prefix: ByteString, release: number): Promise<number> {
-  return publish(context, { place: { prefix, release }, edits: new Map(), flags: { known: true }, lease: 0n });
+/** Promotes if `release` is the canary, and aborts if it is the stable release. Fails if the canary has ended. */
+export function endCanary(
+  context: Context,
+  state: CanaryState,
+  release: number,
+  flags: PublishFlags,
+): Promise<unknown> {
+  const place = { prefix: state.prefix, release };
+  return publish(context, { place, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
 }
 
-/** Returns the release number, or 0 if only the plan was shown. */
-export function publish(context: Context, request: PublishRequest): Promise<number> {
+/** Returns undefined if only the plan was shown. */
+export function publish(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
   return publishWithRetries(context, request).catch(rethrowForUser);
 }
 
-async function publishWithRetries(context: Context, request: PublishRequest): Promise<number> {
+async function publishWithRetries(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
   const { place, edits, flags, lease } = request;
   const { prefix } = place;
   let first: Configuration | undefined;
@@ -78,13 +103,16 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     const plan = isAbort ? EMPTY_PLAN : planRequest(now, source, edits, flags);
     first ??= now;
     assertNotOvertaken(first, now, plan, place);
-    await refuseMisfits(context, plan.changes.map(toPairChange), source !== undefined);
+    const isRollback = source !== undefined && wasEverStable(source.record);
+    await refuseMisfits(context, prefix, plan.changes.map(toPairChange), isRollback);
+    if (!isAbort && plan.conflicts.length === 0 && (now.kind === 'canary' || needsRelease(now, plan)))
+      await checkRelease(context, prefix, applyChanges(now, plan.changes), isRollback);
     let outcome: Outcome | undefined;
     if (now.kind !== 'canary' && !needsRelease(now, plan))
       outcome = { kind: 'unchanged', release: getStableRelease(now) };
     else if (flags.plan === true) {
       showPlanned(context, prefix, plan, flags);
-      return 0;
+      return undefined;
     } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
     else if (now.kind === 'canary') outcome = await advanceCanary(context, now, source?.record, plan, request);
     else {
@@ -94,7 +122,7 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     }
     if (outcome === undefined) continue;
     showOutcome(context, prefix, outcome, flags);
-    return outcome.release;
+    return outcome;
   }
   throw new CommandError(
     `${shownKey(prefix)} kept changing; gave up after ${ATTEMPTS_MAX} attempts: nothing was published`,
@@ -102,6 +130,7 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
 }
 
 function planRequest(now: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
+  const planChanges = now.kind === 'canary' ? planPromotion : planRollback;
   if (source !== undefined) return planChanges(now, source.record, { force: force === true });
   for (const [key, value] of edits) {
     if (value === undefined && !now.entries.has(key)) {
@@ -121,13 +150,16 @@ export async function publishDraft(
   const store = openStore(context);
   const release = getNextRelease(configuration);
   if (canary === undefined) {
-    if (!(await commit(store, prepareRelease(configuration, draft)))) return undefined;
+    const bar = new ProgressBar(context.io.stderr, 'rolling back');
+    const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => plural(keys, 'key'));
+    if (!(await commit(store, prepareRelease(configuration, draft), onProgress).finally(() => bar.end())))
+      return undefined;
     return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
   }
   assertCanaryAllowed(configuration);
-  const selection = await resolveSelector(context, configuration, release, canary);
+  const { selection, canaries } = await resolveSelector(context, configuration, release, canary);
   if (!(await commit(store, prepareCanary(configuration, draft, selection, lease)))) return undefined;
-  return { kind: 'canary', release, plan, selection, stable: configuration.record.release };
+  return { kind: 'canary', release, plan, selection, canaries, stable: configuration.record.release };
 }
 
 /** Promotes or retargets the canary with `record`, or aborts it without. Undefined if the configuration has changed. */
@@ -149,9 +181,9 @@ async function advanceCanary(
     if (!(await commit(store, preparePromotion(state, record, plan.changes)))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
-  const selection = await resolveSelector(context, state, release, flags.canary);
+  const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
   if (!(await commit(store, prepareRetarget(state, record, selection, lease)))) return undefined;
-  return { kind: 'canary', release, plan, selection, stable };
+  return { kind: 'canary', release, plan, selection, canaries, stable };
 }
 
 async function resolveSelector(
@@ -159,7 +191,7 @@ async function resolveSelector(
   state: ReleaseState,
   release: number,
   text: string,
-): Promise<CanarySelection> {
+): Promise<{ selection: CanarySelection; canaries: Subscriber[] }> {
   const selector = parseSelector(text);
   if (selector === undefined) {
     throw new CommandError(
@@ -167,7 +199,10 @@ async function resolveSelector(
       Exit.BAD_ARGUMENTS,
     );
   }
-  return selectCanaries(selector, state.prefix, release, await openReader(context).readSubscribers(state));
+  const subscribers = await openReader(context).readSubscribers(state);
+  const selection = selectCanaries(selector, state.prefix, release, subscribers);
+  const names = new Set(selection.names);
+  return { selection, canaries: subscribers.filter(({ name }) => names.has(name)) };
 }
 
 async function askMessage({ globals, io }: Context, { release }: Place): Promise<string> {
@@ -179,7 +214,11 @@ async function askMessage({ globals, io }: Context, { release }: Place): Promise
 }
 
 /** During a canary, only its release or the stable one can be published. Returns true for the latter, an abort. */
-function checkCanaryStep(state: ReleaseState, { place, flags }: PublishRequest): boolean {
+function checkCanaryStep(state: ReleaseState, { place, flags, expectedCanary }: PublishRequest): boolean {
+  if (expectedCanary === null) assertNoCanary(state);
+  else if (expectedCanary !== undefined && expectedCanary !== getCanaryRelease(state)) {
+    throw new CommandError(`the canary for release ${expectedCanary} has already ended: nothing was changed`);
+  }
   if (state.kind !== 'canary' || place.release === state.canary.release) return false;
   const isAbort = place.release === state.record.release && flags.canary === undefined;
   if (!isAbort) assertNoCanary(state);
@@ -193,12 +232,12 @@ function assertNotOvertaken(first: Configuration, now: Configuration, { changes 
   const isUntouched = changes.every(({ key, before }) => first.entries.get(key)?.modRevision === before?.modRevision);
   if (place.release === undefined && isUntouched) return;
   throw new CommandError(
-    `${now.stable?.by ?? 'another client'} published release ${release} concurrently: nothing was changed`,
+    `${printable(now.stable?.by ?? 'another client')} published release ${release} concurrently: nothing was changed`,
   );
 }
 
 function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
-  showDriftConflicts(context, plan, flags);
+  showDriftConflicts(context, place.prefix, plan, flags);
   const failure = new CommandError(`found ${plural(plan.conflicts.length, 'conflict')}: nothing was changed`);
   failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shownKey(place.prefix)} -m MESSAGE`;
   return failure;

@@ -60,7 +60,7 @@ export async function loadConfiguration(context: Context, prefix: ByteString): P
     context.warnOnce(`Warning: the release records of ${name} are damaged, so the reported state may be incorrect`);
     context.warnOnce(
       configuration.kind === 'canary'
-        ? `hint: abort the canary first: rosterctl config publish ${name}@${configuration.record.release}`
+        ? `hint: abort the canary first: rosterctl config abort ${name}`
         : `hint: publish a new release to repair them: rosterctl config publish ${name} -m MESSAGE`,
     );
   }

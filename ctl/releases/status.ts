@@ -6,13 +6,15 @@ import { findDrift } from '../../model/releases/plan.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import { isInSync, type Subscriber } from '../../model/releases/subscribers.ts';
+import { readIfPermitted } from '../../model/store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
+import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
 import { shownKey } from '../state/change-text.ts';
 import { refuseMistyped } from './mistyped.ts';
-import { loadConfiguration, openReader, parsePlace } from './releases.ts';
+import { loadConfiguration, openReader, openStore, parsePlace } from './releases.ts';
 
 /** Exit code if a program does not run what it should. */
 const DIFFERS = 2;
@@ -35,12 +37,15 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   const reader = openReader(context);
   const prefixes = isOverview ? await reader.listConfigurations() : [parsePlace(name).prefix];
   const rows: object[] = [];
+  let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   for (const prefix of prefixes) {
     const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
     if (configuration === undefined || configuration.isDamaged) context.exitCode = DIFFERS;
     if (configuration === undefined) continue;
-    if (configuration.kind === 'unreleased') throw explainUnreleased(prefix, await reader.listConfigurations());
-    const subscribers = await reader.readSubscribers(configuration);
+    if (configuration.kind === 'unreleased')
+      throw explainUnreleased(prefix, (await readIfPermitted(openStore(context), reader.listConfigurations())) ?? []);
+    findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
+    const subscribers = findSubscribers(configuration);
     if (!subscribers.every(isInSync)) context.exitCode = DIFFERS;
     if (format === 'json') rows.push(formatJson(configuration, subscribers));
     else {
@@ -85,7 +90,7 @@ function formatLines(configuration: Configuration, subscribers: readonly Subscri
   });
   const drift = findDrift(configuration);
   if (drift.length > 0) lines.push(`Drift (changed outside a release): ${drift.map(shownKey).join(', ')}`);
-  return lines;
+  return lines.map(printable);
 }
 
 function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {

@@ -1,21 +1,26 @@
 /** Checks values against the schemas of a store before they are written, also where the store cannot. */
 import { createContext, Script } from 'node:vm';
+import { isDenial } from '../../client/denial.ts';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
+import { ClientStore } from '../../client/model-store.ts';
 import { readPages } from '../../client/pages.ts';
-import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../lib/formats/schema/refusal.ts';
 import { Schema, SchemaError } from '../../lib/formats/schema/schema.ts';
+import type { Values } from '../../model/releases/values.ts';
+import { findReleaseMisfit, LAYERS_KEYWORD, listSchemaPrefixes } from '../../model/schemas/release-check.ts';
 import {
   formatSchemaKey,
   groupBySchema,
   KEY_SYNTAX,
   readSchemaKey,
   SCHEMAS_PREFIX,
+  sliceSchemaName,
 } from '../../model/schemas/schema.ts';
 import { CommandError, type Context } from '../context.ts';
 import { schemaHint } from '../hints.ts';
+import { printable } from '../output/columns.ts';
 import { shownKey } from '../state/change-text.ts';
 import type { Change } from '../state/changes.ts';
 import { plural } from '../state/plan.ts';
@@ -46,15 +51,16 @@ export async function storedSchema({ client, call }: Context, prefix: ByteString
 export class Misfits {
   count = 0;
   readonly #lines: string[] = [];
-  /** Only a script can have a time limit; it also ends the functions that the script calls. */
-  readonly #script = new Script('check()');
-  readonly #globals = createContext({});
+  readonly #limit = new TimeLimit();
 
   async check(prefix: ByteString, schema: Schema, pairs: readonly Pair[]): Promise<void> {
     // Most commands meet no schema.
     const { brokenRule } = await import('../../lib/formats/schema/check.ts');
     for (const { key, value } of pairs) {
-      const rule = this.#inTime(() => brokenRule(schema, key.slice(prefix.length), toByteString(value)), value.length);
+      const rule = this.#limit.run(
+        () => brokenRule(schema, sliceSchemaName(key, prefix), toByteString(value)),
+        value.length,
+      );
       if (rule === undefined) continue;
       // Each further value could take as long.
       if (rule === TOO_SLOW) throw new CommandError(refusalText(key, rule, prefix));
@@ -71,8 +77,14 @@ export class Misfits {
   get summary(): string {
     return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not match`;
   }
+}
 
-  #inTime(check: () => string | undefined, bytes: number): string | undefined {
+/** Only a script can have a time limit; it also ends the functions that the script calls. */
+class TimeLimit {
+  readonly #script = new Script('check()');
+  readonly #globals = createContext({});
+
+  run(check: () => string | undefined, bytes: number): string | undefined {
     this.#globals.check = check;
     try {
       return this.#script.runInContext(this.#globals, { timeout: CHECK_MS_MAX + readingMs(bytes) }) as
@@ -85,11 +97,19 @@ export class Misfits {
   }
 }
 
-/** Throws a CommandError if a new value does not fit its schema, so that no part of the changes is made. */
-export async function refuseMisfits(context: Context, changes: readonly Change[], isWayBack = false): Promise<void> {
+/** Throws a CommandError if a new value under `under` is invalid. Schemas that the user may not read are left to the store. */
+export async function refuseMisfits(
+  context: Context,
+  under: ByteString,
+  changes: readonly Change[],
+  isRollback = false,
+): Promise<void> {
   const pairs = changes.flatMap(({ after }) => after ?? []);
   if (pairs.length === 0) return;
-  for (const [prefix, group] of groupBySchema(pairs, await readable(context))) {
+  for (const [prefix, group] of groupBySchema(
+    pairs,
+    await listSchemaPrefixes(new ClientStore(context.client, context.call), under),
+  )) {
     const stored = await storedSchema(context, prefix);
     if (stored === undefined) continue;
     const misfits = new Misfits();
@@ -98,19 +118,40 @@ export async function refuseMisfits(context: Context, changes: readonly Change[]
     misfits.show(context);
     const name = shownKey(prefix);
     const failure = new CommandError(`${misfits.summary} the schema for ${name}; nothing was changed`);
-    failure.hint = isWayBack ? `remove the schema first: rosterctl config schema ${name} --delete` : schemaHint(name);
+    failure.hint = isRollback
+      ? `to roll back anyway, save the schema (rosterctl config schema ${name} > schema.json), remove it (rosterctl config schema ${name} --delete), and try again`
+      : schemaHint(name);
     throw failure;
   }
 }
 
-/** A user who may not read schemas leaves the check to the store. */
-async function readable(context: Context): Promise<Set<ByteString>> {
-  try {
-    return await schemaPrefixes(context);
-  } catch (error) {
-    if (error instanceof RosterError && error.code === 'PermissionDenied') return new Set();
-    throw error;
-  }
+/** Checks the rules that span keys. A rollback only gets a warning, because it must not wait for a newer schema. */
+export async function checkRelease(
+  context: Context,
+  prefix: ByteString,
+  values: Values,
+  isRollback = false,
+): Promise<void> {
+  const bytes = [...values].reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  const misfit = await findReleaseMisfit(
+    new ClientStore(context.client, context.call),
+    prefix,
+    values,
+    async (subject) => {
+      const { brokenFolderRule } = await import('../../lib/formats/schema/check.ts');
+      const schema = parsed(subject.prefix, fromByteString(subject.text));
+      return new TimeLimit().run(() => brokenFolderRule(schema, subject.names, subject.folder), bytes);
+    },
+  ).catch((error: unknown) => {
+    if (!isRollback || !(isDenial(error) || error instanceof CommandError)) throw error;
+    context.warnOnce(`Warning: cannot validate the release: ${error.message}`);
+  });
+  if (misfit === undefined) return;
+  const message = `the release does not match the schema for ${shownKey(misfit.prefix)}: ${printable(misfit.rule)}`;
+  if (isRollback) return context.warnOnce(`Warning: ${message}`);
+  const failure = new CommandError(`${message}; nothing was changed`);
+  failure.hint = `correct the values; if another layer provides them, list its prefix in the schema under "${LAYERS_KEYWORD}"`;
+  throw failure;
 }
 
 function parsed(prefix: ByteString, stored: Uint8Array): Schema {

@@ -43,6 +43,6 @@ function withRules(schema: Schema): Schema {
   const { properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items } =
     schema.root;
   const rules = [properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items];
-  if (rules.some((rule) => rule !== undefined)) return schema;
+  if (rules.some((rule) => rule !== undefined) || schema.root.required !== undefined) return schema;
   throw new Error('the schema defines no keys; for example, use {"properties": {"port": {"type": "integer"}}}');
 }

@@ -1,16 +1,21 @@
 /** config schema: sets, shows and deletes the JSON Schema of a prefix. */
 import type { Command } from 'commander';
+import { isDenial } from '../../client/denial.ts';
 import { prefixRange } from '../../client/key.ts';
+import { ClientStore } from '../../client/model-store.ts';
 import { readPages } from '../../client/pages.ts';
 import { type ByteString, bytesEqual, fromByteString } from '../../core/util/bytes.ts';
 import type { Schema } from '../../lib/formats/schema/schema.ts';
-import { findSchemaPrefix, formatSchemaKey, validateSchemaPrefix } from '../../model/schemas/schema.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
+import { listSchemaPrefixes } from '../../model/schemas/release-check.ts';
+import { findSchemaPrefix, formatSchemaKey, stripProfile, validateSchemaPrefix } from '../../model/schemas/schema.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
 import { unsupported } from '../output/print.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
+import { keyJson } from '../output/text.ts';
 import { shownKey } from '../state/change-text.ts';
 import { DIFFERS, plural } from '../state/plan.ts';
 import { Misfits, schemaPrefixes, storedSchema } from './schema-check.ts';
@@ -49,7 +54,8 @@ Examples:
 }
 
 async function run(context: Context, args: readonly string[], flags: SchemaFlags): Promise<void> {
-  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
   const [name, file] = args;
   const deletes = flags.delete === true;
   if (args.length > 2 || (deletes && args.length !== 1) || (!deletes && flags.plan === true && file === undefined)) {
@@ -61,29 +67,43 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
   const stored = await storedSchema(context, prefix);
   if (stored === undefined) throw await noSchema(context, prefix);
   if (!deletes) context.print(Buffer.from(stored).toString().trimEnd());
-  else if (flags.plan === true) planned(context);
+  else if (flags.plan === true) planned(context, prefix);
   else {
     await context.client.deleteRange({ key: formatSchemaKey(prefix) }, context.call);
-    context.print(`Deleted the schema for ${shownKey(prefix)}.`);
+    report(context, prefix, 'deleted', `Deleted the schema for ${shownKey(prefix)}.`);
   }
 }
 
 async function list(context: Context): Promise<void> {
   const prefixes = await schemaPrefixes(context);
+  if (context.globals.format === 'json') return context.print(JSON.stringify([...prefixes].map(toJsonKey)));
   if (prefixes.size === 0) context.warn('no schemas found');
   for (const prefix of prefixes) context.print(shownKey(prefix));
 }
 
 async function noSchema(context: Context, prefix: ByteString): Promise<CommandError> {
   const failure = new CommandError(`${shownKey(prefix)} has no schema`);
-  // The user may lack the permission to list all schemas.
-  const outer = findSchemaPrefix(prefix, await schemaPrefixes(context).catch(() => new Set()));
+  const outer = findSchemaPrefix(
+    prefix,
+    await listSchemaPrefixes(new ClientStore(context.client, context.call), prefix),
+  );
   if (outer !== undefined) failure.hint = `this prefix inherits the schema for ${shownKey(outer)}`;
   return failure;
 }
 
-function planned(context: Context): void {
-  context.print('Plan only: nothing was changed.');
+const toJsonKey = (prefix: ByteString): string => keyJson(byteStringToText(prefix));
+
+function report(
+  context: Context,
+  prefix: ByteString,
+  result: 'set' | 'deleted' | 'unchanged' | 'planned',
+  text: string,
+): void {
+  context.print(context.globals.format === 'json' ? JSON.stringify({ prefix: toJsonKey(prefix), result }) : text);
+}
+
+function planned(context: Context, prefix: ByteString): void {
+  report(context, prefix, 'planned', 'Plan only: nothing was changed.');
   context.exitCode = DIFFERS;
 }
 
@@ -100,12 +120,16 @@ async function set(context: Context, prefix: ByteString, file: string, flags: Sc
     failure.hint = 'fix these values or adjust the schema, then try again';
     throw failure;
   }
-  context.print(fitText(before.values));
+  if (context.globals.format !== 'json') context.print(fitText(before.values));
   const stored = await storedSchema(context, prefix);
-  if (stored !== undefined && bytesEqual(stored, text)) return context.print(`${name} already has this schema.`);
-  if (flags.plan === true) return planned(context);
+  if (stored !== undefined && bytesEqual(stored, text))
+    return report(context, prefix, 'unchanged', `${name} already has this schema.`);
+  if (flags.plan === true) return planned(context, prefix);
   await context.client.put(fromByteString(formatSchemaKey(prefix)), text, context.call);
-  context.print(
+  report(
+    context,
+    prefix,
+    'set',
     (await storeChecks(context))
       ? `Schema set. The cluster now validates every write under ${name}.`
       : 'Schema set. This cluster cannot validate writes, so only config publish and\napply enforce the schema.',
@@ -125,16 +149,16 @@ function fitText(values: number): string {
 
 /** Checks the values that were written at revision `since` or later, except those below a nearer schema. */
 async function checkValues(context: Context, prefix: ByteString, schema: Schema, since: number) {
-  const prefixes = (await schemaPrefixes(context)).add(prefix);
+  const prefixes = (await listSchemaPrefixes(new ClientStore(context.client, context.call), prefix)).add(prefix);
   const result = { misfits: new Misfits(), values: 0, revision: 0, leased: undefined as ByteString | undefined };
   const bar = new ProgressBar(context.io.stderr, 'checking');
   try {
     let read = 0;
-    for await (const page of readPages(context.client, prefixRange(fromByteString(prefix)), context.call)) {
+    for await (const page of readWithProfiles(context, prefix)) {
       const own = page.kvs.filter((kv) => kv.mod_revision >= since && findSchemaPrefix(kv.key, prefixes) === prefix);
       await result.misfits.check(prefix, schema, own);
       result.values += own.length;
-      result.revision = page.revision;
+      result.revision ||= page.revision;
       result.leased ??= own.find(({ lease }) => lease !== 0n)?.key;
       bar.show(read + page.kvs.length, read + page.left, (keys) => plural(keys, 'key'));
       read += page.kvs.length;
@@ -143,6 +167,18 @@ async function checkValues(context: Context, prefix: ByteString, schema: Schema,
     bar.end();
   }
   return result;
+}
+
+/** The profiles of an application share its schema. Those that the user may not read are left out. */
+async function* readWithProfiles({ client, call }: Context, prefix: ByteString): ReturnType<typeof readPages> {
+  yield* readPages(client, prefixRange(fromByteString(prefix)), call);
+  const profiles = `${prefix.slice(0, -1)},`;
+  if (stripProfile(`${profiles}x/`) !== prefix) return;
+  try {
+    yield* readPages(client, prefixRange(fromByteString(profiles)), call);
+  } catch (error) {
+    if (!isDenial(error)) throw error;
+  }
 }
 
 /** `leased`: a key below the prefix that has a lease, as those of services do. */

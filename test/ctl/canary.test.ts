@@ -10,7 +10,7 @@ const schema = z.object({ port: z.string(), pool: z.coerce.number<string>().max(
 type Values = z.infer<typeof schema>;
 
 /** Releases that a few programs try first, on Roster and etcd. */
-describe.each(stores)('a canary on %s', (_name, start) => {
+describe.each(stores)('a canary on %s', (kind, start) => {
   let store: Store;
   let client: RosterClient;
   const folder = temporaryFolders();
@@ -127,7 +127,7 @@ describe.each(stores)('a canary on %s', (_name, start) => {
       '--author',
       'alexandra@build-host',
     );
-    await publish(`${P}@1`);
+    await run('config', 'abort', P, '--author', 'alexandra@build-host');
     const lines = (await run('history', P)).stdout.split('\n');
     expect(lines.slice(0, 3)).toEqual([
       expect.stringMatching(/^RELEASE +TIME +AUTHOR +TARGET$/),
@@ -137,11 +137,12 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect(lines.filter((line) => line.length > 80)).toEqual([]);
   });
 
-  it('history names who published a release, not who ended its trial', async () => {
+  it('history tells who published a release from who ended its canary', async () => {
     await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '2', '--author', 'ann');
     expect(await publish(`${P}@2`, '--author', 'bob')).toMatchObject({ code: 0 });
     const { releases } = JSON.parse((await run('history', P, '-w', 'json')).stdout);
     expect(releases[0]).toMatchObject({ release: 2, by: 'ann', message: 'For the sale' });
+    expect(releases[0].editors).toEqual(kind === 'Roster' ? ['bob'] : undefined);
   });
 
   it('--promote-after promotes after the delay, and aborts if an instance rejects the release', async () => {
@@ -168,9 +169,9 @@ describe.each(stores)('a canary on %s', (_name, start) => {
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
   });
 
-  it.each(['config publish', 'apply'])('%s validates --promote-after and its alias', async (name) => {
-    const command = name.split(' ');
-    const args = name === 'apply' ? [await folder({ pool: '20' }), '--prefix', P, '--force'] : [P, 'pool=20'];
+  it.each(['config publish', 'apply'])('%s validates --promote-after and its alias', async (line) => {
+    const command = line.split(' ');
+    const args = line === 'apply' ? [await folder({ pool: '20' }), '--prefix', P, '--force'] : [P, 'pool=20'];
     const errorOf = async (...flags: string[]) => {
       const { code, stderr } = await run(...command, ...args, '-m', 'why', ...flags);
       expect(code).not.toBe(0);

@@ -86,7 +86,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     await client.put('/config/web/port', '1');
     const found = JSON.parse((await run('history', '/config/web/', '-w', 'json')).stdout);
     expect(found).toMatchObject({ prefix: '/config/web/', changed: ['/config/web/port'] });
-    expect(found.releases.map((row: object) => Object.values(row).slice(3))).toEqual([
+    expect(found.releases.map((row: object) => Object.values(row).slice(3, -1))).toEqual([
       ['', 2, true],
       ['For the sale', false],
       ['More connections', false],
@@ -171,7 +171,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
       }
     }
     expect((await run('diff', '/config/web@1', '/config/web/')).stderr).toContain('did you mean /config/web/@1?');
-    expect((await run('config', 'rollback', '/config/web/')).stderr).toContain('config publish PREFIX@N');
+    expect((await run('config', 'undo', '/config/web/')).stderr).toContain('config rollback');
     expect(await publish('/config/wbe/', 'port=1', '-m', 'x')).toEqual(
       released(
         'Published release 1 of /config/wbe/ to all instances.\n/config/wbe/ is a new prefix: it had no keys before this release.\n',

@@ -35,7 +35,7 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
       `rosterctl config publish ${CONFIGURATION} greeting=ahoy -m "New greeting" \\\n       --canary instance=${first.name}`,
       callBoth,
     ],
-    ['Promote the canary to all instances.', `rosterctl config publish ${CONFIGURATION}@2`, callBoth],
+    ['Promote the canary to all instances.', `rosterctl config promote ${CONFIGURATION}`, callBoth],
     [
       `Drain ${second.name}, wait until it has left the nginx upstream, and resume it.`,
       `rosterctl service drain web ${second.name} --wait`,
