@@ -73,6 +73,8 @@ await build({
   configFile: false,
   logLevel: 'warn',
   plugins: [packagesFrom(tools), inventory.plugin()],
+  resolve: { alias: { './yaml-package.ts': join(root, '../lib/formats/yaml-package.browser.ts') } },
+  worker: { format: 'es', plugins: () => [packagesFrom(tools), inventory.plugin()] },
   css: { postcss: { plugins: [scopeScreenStyles] } },
   build: {
     rolldownOptions: {

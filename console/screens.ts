@@ -2,7 +2,7 @@
 import type { ComponentType } from 'preact';
 import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
 import type { Kind } from './fleet/problems.ts';
-import { isRoot, mayRead, readable } from './store/permissions.ts';
+import { isRoot, listReadable, mayRead, readable } from './store/permissions.ts';
 
 export interface ScreenEntry {
   readonly name: string;
@@ -64,7 +64,7 @@ export const SCREENS: readonly ScreenEntry[] = [
     title: 'Releases',
     shortcut: '4',
     first: true,
-    allowed: () => mayRead(CONFIGURATIONS_PREFIX),
+    allowed: () => listReadable(CONFIGURATIONS_PREFIX).length > 0,
     load: () => import('./screens/releases/releases.tsx'),
   },
   {

@@ -5,10 +5,24 @@ import { type Commands, quoted, rosterctl } from '../store/commands.ts';
 /** The other languages have no command for it. */
 export const ONLY_ROSTERCTL = ['rosterctl'] as const;
 
-/** `release`: an earlier one, or the canary; undefined: the keys as they are. */
-export function publishCommands(prefix: Bytes, release: number | undefined, message = '', force = false): Commands {
-  const place = release === undefined ? prefix : `${prefix}@${release}`;
-  const reason = message === '' ? [] : ['-m', quoted(fromText(message))];
-  const words = ['config', 'publish', quoted(place), ...reason, ...(force ? ['--force'] : [])];
-  return { rosterctl: rosterctl(...words), curl: '', TypeScript: '' };
+export const publishCommands = (prefix: Bytes, message: string): Commands =>
+  configCommands('publish', prefix, ...messageFlag(message));
+
+export const promoteCommands = (prefix: Bytes, force: boolean): Commands =>
+  configCommands('promote', prefix, ...forceFlag(force));
+
+export const abortCommands = (prefix: Bytes): Commands => configCommands('abort', prefix);
+
+export const rollbackCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
+  configCommands('rollback', prefix, '--to', String(release), ...messageFlag(message), ...forceFlag(force));
+
+/** For an aborted canary, which `config rollback` rejects. */
+export const copyCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
+  configCommands('publish', `${prefix}@${release}`, ...messageFlag(message), ...forceFlag(force));
+
+const messageFlag = (message: string): string[] => (message === '' ? [] : ['-m', quoted(fromText(message))]);
+const forceFlag = (force: boolean): string[] => (force ? ['--force'] : []);
+
+function configCommands(command: string, prefix: Bytes, ...flags: string[]): Commands {
+  return { rosterctl: rosterctl('config', command, quoted(prefix), ...flags), curl: '', TypeScript: '' };
 }

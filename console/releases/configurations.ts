@@ -3,19 +3,20 @@ import { computed, signal } from '@preact/signals';
 import { canaryKey, configurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { ReleaseStatus } from '../../model/releases/reader.ts';
-import { PROGRAMS_PREFIX } from '../../model/releases/report.ts';
+import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
 import { parseState, type ReleasedState, type ReleaseState } from '../../model/releases/state.ts';
 import {
+  groupReports,
   type InstanceReport,
   listSubscribers,
   parseReport,
   type Subscriber,
 } from '../../model/releases/subscribers.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
-import type { Bytes } from '../store/bytes.ts';
+import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
-import { mayRead } from '../store/permissions.ts';
+import { listReadable, mayRead } from '../store/permissions.ts';
 import { shared } from '../store/shared.ts';
 import { followTemplates, mirror as templatesMirror } from '../store/templates.ts';
 
@@ -23,18 +24,17 @@ import { followTemplates, mirror as templatesMirror } from '../store/templates.t
 const PAGE = 1000;
 
 export const configurationsMirror = new Mirror(PAGE);
-export const applicationsMirror = new Mirror(PAGE);
+/** All reports except those of templates, which other screens share. */
+export const reportsMirror = new Mirror(PAGE);
 
-export const followConfigurations = shared(() =>
-  mayRead(CONFIGURATIONS_PREFIX) ? configurationsMirror.follow([CONFIGURATIONS_PREFIX]) : () => {},
-);
+export const followConfigurations = shared(() => configurationsMirror.follow(listReadable(CONFIGURATIONS_PREFIX)));
 
 /** Reports that the user may not read are left out. */
 export const followReports = shared(() => {
-  const stopApplications = mayRead(PROGRAMS_PREFIX) ? applicationsMirror.follow([PROGRAMS_PREFIX]) : undefined;
+  const stopReports = reportsMirror.follow([SUBSCRIBERS_PREFIX, PROGRAMS_PREFIX].flatMap(listReadable));
   const stopRenderers = mayRead(PUBLISHED_PREFIX) ? followTemplates() : undefined;
   return () => {
-    stopApplications?.();
+    stopReports();
     stopRenderers?.();
   };
 });
@@ -69,14 +69,17 @@ export function findConfiguration(key: Bytes): ReleasedState | undefined {
 /** A renderer's report can include its output, so a change parses only that report again. */
 const parsed = new WeakMap<Pair, InstanceReport | undefined>();
 
-const reports = computed(() =>
-  [...applicationsMirror.pairs.value.values(), ...templatesMirror.pairs.value.values()].flatMap((pair) => {
-    if (!parsed.has(pair)) parsed.set(pair, parseReport(pair));
-    return parsed.get(pair) ?? [];
-  }),
+const reportsByPrefix = computed(() =>
+  groupReports(
+    [...reportsMirror.pairs.value.values(), ...templatesMirror.pairs.value.values()].flatMap((pair) => {
+      if (!parsed.has(pair)) parsed.set(pair, parseReport(pair));
+      return parsed.get(pair) ?? [];
+    }),
+  ),
 );
 
 /** In natural order: web-2 before web-10. */
 export function findSubscribers(state: ReleaseState): Subscriber[] {
-  return listSubscribers(state, reports.value).sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  const reports = reportsByPrefix.value.get(toText(state.prefix) ?? '') ?? [];
+  return listSubscribers(state, reports).sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
 }

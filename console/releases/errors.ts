@@ -29,6 +29,11 @@ function describeError({ prefix, problem }: ReleaseError): string {
       return t('Cannot change {n} keys in one release (limit: {max}).', { n: problem.changes, max: problem.max });
     case 'canary-in-progress':
       return t('Canary in progress for release {n}. Promote or abort it first.', { n: problem.canary });
+    case 'interrupted':
+      return t('The configuration changed after {n} of {total} keys were rolled back. Roll back again to finish.', {
+        n: problem.written,
+        total: problem.changes,
+      });
     case 'no-stable-release':
       return t('A canary requires a stable release. Publish one first.');
     case 'no-subscribers':

@@ -1,6 +1,15 @@
 /** The console's release actions. Each applies to the configuration as the user saw it, so none is retried. */
+
+import { refusingPrefix } from '../../lib/formats/schema/refusal.ts';
 import { type CanarySelector, selectCanaries } from '../../model/releases/canary.ts';
-import { type Edits, planChanges, planEdits } from '../../model/releases/plan.ts';
+import {
+  type Change,
+  type Edits,
+  type Plan,
+  planEdits,
+  planPromotion,
+  planRollback,
+} from '../../model/releases/plan.ts';
 import {
   commit,
   type Publication,
@@ -10,14 +19,23 @@ import {
   prepareRelease,
 } from '../../model/releases/publication.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
-import type { Release, ReleaseRecord } from '../../model/releases/release.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { type CanaryState, getNextRelease } from '../../model/releases/state.ts';
+import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
+import { formatSchemaKey } from '../../model/schemas/schema.ts';
 import { ConsoleStore } from '../store/model-store.ts';
 import { ownName } from '../store/own-name.ts';
-import { session } from '../store/session.ts';
+import { StoreError, session } from '../store/session.ts';
 import { t } from '../text/text.ts';
 import { findSubscribers } from './configurations.ts';
 import { preconditionFailed, rethrowForUser } from './errors.ts';
+import { formatKeys } from './format.ts';
+import { describeMisfit } from './schema-check.ts';
+
+export interface Progress {
+  readonly written: number;
+  readonly total: number;
+}
 
 /** Publishes the current keys with `edits` applied; with a selector, as a canary. */
 export function publishEdits(
@@ -27,24 +45,41 @@ export function publishEdits(
   selector?: CanarySelector,
 ): Promise<void> {
   return submit(message, () => {
-    const draft = { changes: planEdits(configuration, edits).changes, message, by: getAuthor() };
-    if (selector === undefined) return prepareRelease(configuration, draft);
+    const { changes } = planEdits(configuration, edits);
+    const draft = { changes, message, by: getAuthor() };
+    if (selector === undefined) return validate(configuration, changes, prepareRelease(configuration, draft));
     const release = getNextRelease(configuration);
     const selection = selectCanaries(selector, configuration.prefix, release, findSubscribers(configuration));
-    return prepareCanary(configuration, draft, selection);
+    return validate(configuration, changes, prepareCanary(configuration, draft, selection));
   });
 }
 
+/** `onProgress` is called only if the rollback takes several transactions. */
 export function rollBack(
   configuration: Configuration,
   source: Release,
   message: string,
   force: boolean,
+  onProgress?: (progress: Progress) => void,
 ): Promise<void> {
-  return submit(message, () => {
-    const { changes } = planChanges(configuration, source.record, { force });
-    return prepareRelease(configuration, { changes, message, by: getAuthor(), source });
+  const prepare = () => {
+    const changes = requireNoConflicts(configuration, planRollback(configuration, source.record, { force }));
+    const publication = prepareRelease(configuration, { changes, message, by: getAuthor(), source });
+    if (publication.batches !== undefined) onProgress?.({ written: 0, total: changes.length });
+    // A rollback must not wait for a newer schema, but a copy of an aborted canary is no rollback.
+    return wasEverStable(source.record) ? publication : validate(configuration, changes, publication);
+  };
+  return submit(message, prepare, (written, total) => onProgress?.({ written, total })).catch(rethrowWithSchemaHint);
+}
+
+function rethrowWithSchemaHint(error: unknown): never {
+  if (!(error instanceof StoreError)) throw error;
+  const prefix = refusingPrefix(error.message);
+  if (prefix === undefined) throw error;
+  const hint = t('To roll back anyway, save a copy of the schema at {key}, delete that key, and try again.', {
+    key: formatSchemaKey(prefix),
   });
+  throw new StoreError(error.status, { error: error.message, hint });
 }
 
 export function promoteCanary(
@@ -54,9 +89,8 @@ export function promoteCanary(
 ): Promise<void> {
   return submit(record.message, () => {
     assertCanary(configuration, number);
-    const { changes, conflicts } = planChanges(configuration, record, { force });
-    if (conflicts.length > 0) throw concurrentChange();
-    return preparePromotion(configuration, record, changes);
+    const changes = requireNoConflicts(configuration, planPromotion(configuration, record, { force }));
+    return validate(configuration, changes, preparePromotion(configuration, record, changes));
   });
 }
 
@@ -72,12 +106,44 @@ export function abortCanary(
   });
 }
 
-async function submit(reason: string, prepare: () => Publication): Promise<void> {
+async function submit(
+  reason: string,
+  prepare: () => Publication | Promise<Publication>,
+  onProgress?: (written: number, total: number) => void,
+): Promise<void> {
   try {
-    if (!(await commit(new ConsoleStore(reason), prepare()))) throw concurrentChange();
+    if (!(await commit(new ConsoleStore(reason), await prepare(), onProgress))) throw concurrentChange();
   } catch (error) {
     rethrowForUser(error);
   }
+}
+
+/** Returns `publication` if the release matches its schemas. */
+async function validate(
+  configuration: Configuration,
+  changes: readonly Change[],
+  publication: Publication,
+): Promise<Publication> {
+  const error = await describeMisfit(configuration, changes);
+  if (error === undefined) return publication;
+  // If a new value is invalid by itself, the store's error is more precise.
+  await new ConsoleStore().validate(publication.deferred ?? publication.writes);
+  const hint = t(
+    'Correct the values. If another layer provides them, list its prefix in the schema under "{keyword}".',
+    {
+      keyword: LAYERS_KEYWORD,
+    },
+  );
+  throw new StoreError(412, { error, hint });
+}
+
+function requireNoConflicts({ prefix }: Configuration, { changes, conflicts }: Plan): readonly Change[] {
+  if (conflicts.length === 0) return changes;
+  const keys = formatKeys(
+    conflicts.map(({ key }) => key),
+    prefix,
+  );
+  throw preconditionFailed(t('This would overwrite drift in {keys}. Nothing was changed.', { keys }));
 }
 
 function assertCanary(

@@ -1,11 +1,26 @@
 /** Reads releases on demand. configurations.ts has what is kept current. */
+
+import { type Editors, listEditors, type Writer } from '../../model/releases/editors.ts';
 import { type Configuration, ReleaseReader, type StoredRelease } from '../../model/releases/reader.ts';
+import type { ListOptions } from '../../model/store.ts';
 import { authorsOf } from '../store/author.ts';
 import type { Bytes } from '../store/bytes.ts';
+import type { Pair } from '../store/keys.ts';
 import { ConsoleStore } from '../store/model-store.ts';
+import { listReadable } from '../store/permissions.ts';
 import { rethrowForUser } from './errors.ts';
 
 export const reader = new ReleaseReader(new ConsoleStore());
+
+/** Lists the readable part of a prefix instead of failing. */
+class ReadableStore extends ConsoleStore {
+  override async *list(prefix: Bytes, options?: ListOptions): AsyncGenerator<readonly Pair[]> {
+    for (const each of listReadable(prefix)) yield* super.list(each, options);
+  }
+}
+
+export const listReadableConfigurations = (): Promise<Bytes[]> =>
+  new ReleaseReader(new ReadableStore()).listConfigurations();
 
 export const loadConfiguration = (prefix: Bytes): Promise<Configuration> =>
   reader.readConfiguration(prefix).catch(rethrowForUser);
@@ -13,17 +28,26 @@ export const loadConfiguration = (prefix: Bytes): Promise<Configuration> =>
 export interface PastRelease extends StoredRelease {
   /** In the unit of `Date.now()`. */
   readonly time: number;
-  /** '' if anonymous. */
-  readonly by: string;
+  /** The name is '' if anonymous. */
+  readonly author: Writer;
+  readonly editors: Editors<Writer>;
 }
 
 /** Newest first. Prefers the store's record of author and time to what the publisher claimed. */
 export async function* pagePastReleases(prefix: Bytes): AsyncGenerator<PastRelease[], void> {
   for await (const releases of reader.pageHistory(prefix)) {
-    const authors = await authorsOf(releases.map(({ creation }) => creation));
-    yield releases.map((release, i) => {
-      const { time, name } = authors[i] ?? {};
-      return { ...release, time: time?.getTime() ?? Date.parse(release.record.at), by: name || release.record.by };
-    });
+    const creators = await authorsOf(releases.map(({ creation }) => creation));
+    yield await Promise.all(
+      releases.map(async (release, i) => {
+        const creator = creators[i];
+        const { writes, isComplete } = await reader.listRewrites(release);
+        return {
+          ...release,
+          time: creator?.time.getTime() ?? Date.parse(release.record.at),
+          author: creator?.name ? creator : { name: release.record.by, claimed: true },
+          editors: listEditors(creator, writes.length === 0 ? [] : await authorsOf(writes), isComplete),
+        };
+      }),
+    );
   }
 }

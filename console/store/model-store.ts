@@ -1,8 +1,10 @@
 /** The model's store interface over the console's API. */
 import type { Condition, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
-import { type Bytes, prefixEnd } from './bytes.ts';
+import { t } from '../text/text.ts';
+import { type Bytes, prefixEnd, shown } from './bytes.ts';
 import { type Pair, pairOf, readAll, type WirePair } from './keys.ts';
-import { rpc, StoreError } from './session.ts';
+import { mayRead, mayReadKey, mayWriteKey } from './permissions.ts';
+import { loadSession, mayChange, rpc, StoreError } from './session.ts';
 import { deletion } from './txn-parts.ts';
 
 /** Pairs per request. */
@@ -24,28 +26,59 @@ export class ConsoleStore implements Store {
 
   async get(keys: readonly Bytes[], revision = 0): Promise<Lookup> {
     const success = keys.map((key) => ({ request_range: { key: btoa(key), revision: String(revision) } }));
-    const { header, responses = [] } = await rpc<WireTxn>('kv/txn', { success });
+    const { header, responses = [] } = await this.#nameDenial(rpc<WireTxn>('kv/txn', { success }), () =>
+      describeUnreadable(keys.map((key) => ({ key }))),
+    );
     const entries = responses.map(({ response_range: range }) => range?.kvs?.map(pairOf)[0]);
     return { entries, revision: Number(header.revision) };
   }
 
   async *list(prefix: Bytes, { revision = 0, keysOnly = false }: ListOptions = {}): AsyncGenerator<readonly Pair[]> {
-    yield (await readAll(prefix, PAGE, { at: revision, keysOnly })).pairs;
+    const read = readAll(prefix, PAGE, { at: revision, keysOnly });
+    yield (await this.#nameDenial(read, () => describeUnreadable([{ key: prefix, isPrefix: true }]))).pairs;
   }
 
   async commit({ conditions, writes }: Transaction): Promise<boolean> {
     const request = { compare: conditions.map(toCompare), success: writes.map(toOperation) };
-    return (await rpc<WireTxn>('kv/txn', request, this.#reason)).succeeded === true;
+    const describe = () => describeUnreadable(conditions) ?? describeUnwritable(writes);
+    return (await this.#nameDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
   }
 
   async validate(writes: readonly Write[]): Promise<void> {
     // The store checks both branches, and without conditions this one never runs.
-    await rpc('kv/txn', { failure: writes.map(toOperation) });
+    await this.#nameDenial(rpc('kv/txn', { failure: writes.map(toOperation) }), () => describeUnwritable(writes));
   }
 
   isPermissionDenied(error: unknown): error is Error {
     return error instanceof StoreError && error.status === 403;
   }
+
+  /** The store's "permission denied" names no key, so `describe` looks it up in the user's permissions. */
+  async #nameDenial<T>(request: Promise<T>, describe: () => string | undefined): Promise<T> {
+    try {
+      return await request;
+    } catch (error) {
+      if (!this.isPermissionDenied(error)) throw error;
+      // The permissions may have been revoked since the page loaded.
+      if (describe() === undefined) await loadSession();
+      const message = describe();
+      throw message === undefined ? error : new StoreError(403, { error: message });
+    }
+  }
+}
+
+function describeUnreadable(ranges: readonly Pick<Condition, 'key' | 'isPrefix'>[]): string | undefined {
+  const denied = ranges.find(({ key, isPrefix }) => !(isPrefix ? mayRead(key) : mayReadKey(key)));
+  if (denied === undefined) return undefined;
+  return denied.isPrefix
+    ? t('Permission denied: cannot read the prefix {prefix}', { prefix: shown(denied.key) })
+    : t('Permission denied: cannot read the key {key}', { key: shown(denied.key) });
+}
+
+function describeUnwritable(writes: readonly Write[]): string | undefined {
+  // A read-only console gives its own reason.
+  const denied = mayChange() ? writes.find(({ key }) => !mayWriteKey(key)) : undefined;
+  return denied && t('Permission denied: cannot write the key {key}', { key: shown(denied.key) });
 }
 
 function toCompare({ key, isPrefix, operator, modRevision }: Condition): object {

@@ -34,6 +34,11 @@ const covers = (ranges: readonly KeyRange[], from: Bytes, to: Bytes | undefined)
 /** Whether the user may read all keys that begin with `prefix`. */
 export const mayRead = (prefix: Bytes): boolean => covers(readable.value, prefix, endOf(prefix));
 export const mayReadKey = (key: Bytes): boolean => covers(readable.value, key, `${key}\0`);
+/** The prefixes at or under `prefix` that the user may read. */
+export const listReadable = (prefix: Bytes): Bytes[] =>
+  mayRead(prefix)
+    ? [prefix]
+    : readable.value.flatMap((range) => (range.prefix?.startsWith(prefix) ? range.prefix : []));
 /** Whether the user may change all keys that begin with `prefix`. */
 export const mayWrite = (prefix: Bytes): boolean => covers(writable.value, prefix, endOf(prefix));
 export const mayWriteKey = (key: Bytes): boolean => covers(writable.value, key, `${key}\0`);

@@ -14,6 +14,7 @@ const RELEASE_1 = `/_roster/releases/${P}1`;
 const RELEASE_2 = `/_roster/releases/${P}2`;
 const APPLICATION = '/_roster/programs/app-1';
 const RENDERER = '/_roster/renderers/lb-1/a.toml';
+const SUBSCRIBER = `/_roster/subscribers/${P}app-1`;
 const SECOND_TEMPLATE = '/_roster/renderers/lb-1/b.toml';
 
 /** Objects are stored as JSON; undefined omits the key. */
@@ -26,6 +27,14 @@ const report = (runs: number, rejects?: number) => ({
 });
 const application = (runs: number, rejects?: number) => ({ ...report(runs, rejects), labels: { zone: 'a' } });
 const renderer = (runs: number, rejects?: number) => ({ ...report(runs, rejects), state: 'ok', prefixes: [P] });
+
+const subscriber = (runs: number, rejects?: number) => ({
+  runs,
+  rejection: report(runs, rejects).refuses[P],
+  labels: {},
+  process: '1',
+  node: 'host-1',
+});
 
 const STABLE: Keys = {
   [`${P}pool`]: '10',
@@ -102,6 +111,20 @@ const CASES: readonly Case[] = [
     instance: RUNS_STABLE,
   },
   {
+    name: 'reports for one configuration, merged with shared ones',
+    keys: {
+      ...canaryOn('app-1'),
+      [SUBSCRIBER]: subscriber(1, 2),
+      [APPLICATION]: application(1),
+      [`/_roster/subscribers/${P}lb-2@a`]: subscriber(1),
+      '/_roster/subscribers//config/pay/pay-1': subscriber(1),
+      [RENDERER]: renderer(1),
+    },
+    status: { release: 1, canary: 2, subscribers: ['app-1 1/2 rejects 2', 'lb-1 1/1', 'lb-2 1/1'] },
+    isCanaryRejected: true,
+    instance: RUNS_STABLE,
+  },
+  {
     name: 'an application that has not reported the canary',
     keys: { ...canaryOn('app-1'), [APPLICATION]: application(1) },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/2'] },
@@ -138,7 +161,7 @@ const CASES: readonly Case[] = [
     keys: {
       ...inCanary({ labels: { instance: 'web-1' }, future: 1 }),
       [CONFIGURATION]: { release: 1, previous: 0, last: 2, future: 1 },
-      [RELEASE_2]: { ...release('20'), canary: '1 of 2', future: 1 },
+      [RELEASE_2]: { ...release('20'), on: 1, canary: '1 of 2', future: 1 },
       [APPLICATION]: { ...application(1), future: 1 },
       [RENDERER]: { ...renderer(1), future: 1 },
     },
@@ -228,7 +251,7 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
   const live = await load('releases/configurations');
   const { reader } = await load('releases/reader');
   const { isCanaryRejected } = await load('screens/releases/summary');
-  const mirrors = [live.configurationsMirror, live.applicationsMirror, (await load('store/templates')).mirror];
+  const mirrors = [live.configurationsMirror, live.reportsMirror, (await load('store/templates')).mirror];
   onTestFinished(() => {
     for (const mirror of mirrors) {
       mirror.state.value = 'reading';
@@ -324,7 +347,33 @@ describe('release records', () => {
     await putKeys({ ...canaryOn('web-1'), [RELEASE_2]: 'junk' });
     const { stderr } = await ctl('config', 'publish', `${P}@2`);
     expect(stderr).toContain(`release 2 of ${P} is missing or damaged`);
-    expect(stderr).toContain(`abort the canary first: rosterctl config publish ${P}@1`);
+    expect(stderr).toContain(`abort the canary first: rosterctl config abort ${P}`);
+  });
+
+  it('the console overwrites drift in a rollback only with force', async () => {
+    await putKeys({ ...STABLE, [`${P}pool`]: '11' });
+    const { reader } = await load('releases/reader');
+    const { rollBack } = await load('releases/publish');
+    const [configuration, record] = [await reader.readConfiguration(P), await reader.readRelease(P, 1)];
+    await expect(rollBack(configuration, { number: 1, record }, '', false)).rejects.toThrow('overwrite drift in pool');
+    expect(await getText(`${P}pool`)).toBe('11');
+    await rollBack(configuration, { number: 1, record }, '', true);
+    expect(await getText(`${P}pool`)).toBe('10');
+  });
+
+  it('the console names the schema to remove if it rejects a value of a rollback', async () => {
+    await putKeys({
+      ...STABLE,
+      [`${P}pool`]: '11',
+      [`/_roster/schemas/${P}`]: { properties: { pool: { type: 'integer', minimum: 11 } } },
+    });
+    const { reader } = await load('releases/reader');
+    const { rollBack } = await load('releases/publish');
+    const source = { number: 1, record: await reader.readRelease(P, 1) };
+    await expect(rollBack(await reader.readConfiguration(P), source, '', true)).rejects.toMatchObject({
+      message: expect.stringContaining('expected at least 11'),
+      hint: expect.stringContaining(`schema at /_roster/schemas/${P},`),
+    });
   });
 
   const aborters = {

@@ -2,6 +2,8 @@
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type Instance, parseSelector } from '../../../model/releases/canary.ts';
+import { configurationKey } from '../../../model/releases/key-layout.ts';
+import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getNextRelease } from '../../../model/releases/state.ts';
 import {
   findConfiguration,
@@ -31,11 +33,14 @@ export interface AsReleaseProps {
 /** Instances and labels that can be chosen. */
 const CHOICES_MAX = 200;
 
+const mayPublish = (prefix: Bytes): boolean =>
+  [prefix, configurationKey(prefix), RELEASES_PREFIX + prefix].every(mayWrite);
+
 /** The audience of a save, `everyone` until somebody chooses; '' where the key is in no configuration with releases. */
 export function useAudience(name: Bytes, chosen: Audience | undefined): Audience {
   useEffect(followConfigurations, []);
   const found = findConfiguration(name);
-  if (found === undefined || found.kind === 'canary' || !mayWrite(found.prefix)) return '';
+  if (found === undefined || found.kind === 'canary' || !mayPublish(found.prefix)) return '';
   return chosen ?? 'everyone';
 }
 
@@ -54,7 +59,7 @@ export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Ele
       </p>
     );
   }
-  if (!mayWrite(prefix)) return null;
+  if (!mayPublish(prefix)) return null;
   const n = getNextRelease(found);
   return (
     <label class="as-release">

@@ -1,19 +1,36 @@
 /** Confirms a release action, and shows what it changes. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { getCurrentValues, planChanges } from '../../../model/releases/plan.ts';
+import {
+  applyChanges,
+  type Change,
+  getCurrentValues,
+  type Plan,
+  planPromotion,
+  planRollback,
+} from '../../../model/releases/plan.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
-import type { Release, ReleaseRecord } from '../../../model/releases/release.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../../model/releases/release.ts';
 import { getStableRelease } from '../../../model/releases/state.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import { textIn } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { ONLY_ROSTERCTL, publishCommands } from '../../releases/commands.ts';
+import {
+  abortCommands,
+  copyCommands,
+  ONLY_ROSTERCTL,
+  promoteCommands,
+  publishCommands,
+  rollbackCommands,
+} from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
-import { abortCanary, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
+import { formatKeys } from '../../releases/format.ts';
+import { abortCanary, type Progress, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
 import { loadConfiguration, reader } from '../../releases/reader.ts';
-import { type Bytes, shown } from '../../store/bytes.ts';
+import { describeMisfit } from '../../releases/schema-check.ts';
+import type { Bytes } from '../../store/bytes.ts';
+import type { Commands } from '../../store/commands.ts';
 import { t } from '../../text/text.ts';
 import { Differences } from './differences.tsx';
 
@@ -35,8 +52,24 @@ export interface AskProps {
 type Action = { readonly configuration: Configuration } & (
   | { readonly kind: 'record' }
   | { readonly kind: 'abort'; readonly release: number; readonly record: ReleaseRecord | undefined }
-  | { readonly kind: 'promote' | 'rollback'; readonly target: Release }
+  | Transition
 );
+
+interface Transition {
+  readonly kind: 'promote' | 'rollback';
+  readonly configuration: Configuration;
+  readonly target: Release;
+  /** Why a rollback may not match the schema. */
+  readonly warning?: string | undefined;
+}
+
+/** If the plan has conflicts, the user can only proceed with force, so `changes` are those of the forced plan. */
+function planAction({ kind, configuration, target }: Transition): { plan: Plan; changes: readonly Change[] } {
+  const planChanges = kind === 'promote' ? planPromotion : planRollback;
+  const plan = planChanges(configuration, target.record);
+  const { changes } = plan.conflicts.length === 0 ? plan : planChanges(configuration, target.record, { force: true });
+  return { plan, changes };
+}
 
 async function loadAction(prefix: Bytes, question: Question): Promise<Action> {
   const configuration = await loadConfiguration(prefix);
@@ -45,10 +78,32 @@ async function loadAction(prefix: Bytes, question: Question): Promise<Action> {
   const record = await reader.readRelease(prefix, release);
   if (kind === 'abort') return { kind, configuration, release, record };
   if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
-  return { kind, configuration, target: { number: release, record } };
+  const action = { kind, configuration, target: { number: release, record } };
+  if (kind === 'promote' || !wasEverStable(record)) return action;
+  // Not even a failure to validate may block a rollback.
+  const warning = await describeMisfit(configuration, planAction(action).changes).catch(
+    (error: Error) => error.message,
+  );
+  return { ...action, warning };
 }
 
-function runAction(action: Action, form: FormData): Promise<void> {
+function getCommands(prefix: Bytes, question: Question, action: Action | undefined, form: FormData): Commands {
+  const force = form.get('force') === 'on';
+  switch (question.kind) {
+    case 'record':
+      return publishCommands(prefix, textIn(form, 'why'));
+    case 'abort':
+      return abortCommands(prefix);
+    case 'promote':
+      return promoteCommands(prefix, force);
+    case 'rollback': {
+      const isCopy = action?.kind === 'rollback' && !wasEverStable(action.target.record);
+      return (isCopy ? copyCommands : rollbackCommands)(prefix, question.release, textIn(form, 'why'), force);
+    }
+  }
+}
+
+function runAction(action: Action, form: FormData, onProgress: (progress: Progress) => void): Promise<void> {
   const { configuration } = action;
   switch (action.kind) {
     case 'record':
@@ -58,14 +113,27 @@ function runAction(action: Action, form: FormData): Promise<void> {
     case 'promote':
       return promoteCanary(configuration, action.target, form.get('force') === 'on');
     case 'rollback':
-      return rollBack(configuration, action.target, textIn(form, 'why'), form.get('force') === 'on');
+      return rollBack(configuration, action.target, textIn(form, 'why'), form.get('force') === 'on', onProgress);
   }
 }
 
 export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
   const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
-  useEffect(() => void loadAction(prefix, question).then(setAction, setError), []);
+  const [progress, setProgress] = useState<Progress>();
+  const load = () => loadAction(prefix, question).then(setAction, setError);
+  useEffect(() => void load(), []);
+  const submit = async (form: FormData) => {
+    try {
+      if (action !== undefined) await runAction(action, form, setProgress);
+    } catch (reason) {
+      // The next attempt, which resumes an interrupted rollback, needs a current preview.
+      await load();
+      throw reason;
+    } finally {
+      setProgress(undefined);
+    }
+  };
   const { kind } = question;
   const release = kind === 'record' ? 0 : question.release;
   const titles = {
@@ -75,28 +143,31 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
     record: t('Publish the current values as a new release?'),
   };
   const buttons = { promote: t('Promote'), abort: t('Abort canary'), rollback: t('Roll back'), record: t('Publish') };
-  const stable = action === undefined ? 0 : getStableRelease(action.configuration);
   return (
     <FormDialog
       title={titles[kind]}
       button={buttons[kind]}
       waits={action === undefined}
       languages={ONLY_ROSTERCTL}
-      commands={(form) => {
-        const place = kind === 'record' ? undefined : kind === 'abort' ? stable : release;
-        return publishCommands(prefix, place, textIn(form, 'why'), form.get('force') === 'on');
-      }}
-      onSubmit={async (form) => action && runAction(action, form)}
+      commands={(form) => getCommands(prefix, question, action, form)}
+      onSubmit={submit}
       onClose={onClose}
     >
       {error === undefined ? null : <Wrong what={t('Failed to load the release.')} error={error} />}
-      {action === undefined ? null : <Preview action={action} />}
+      {/* The key clears the checkbox, which must not cover drift that the user has not seen. */}
+      {action === undefined ? null : <Preview key={action.configuration.revision} action={action} />}
       {kind === 'rollback' || kind === 'record' ? (
         <label>
           {t('Reason')}
           <input class="field" name="why" maxLength={WHY_MAX} required={kind === 'record'} placeholder=" " />
         </label>
       ) : null}
+      {progress === undefined ? null : (
+        <p class="rollback-progress" role="status">
+          {t('Rolling back: {n} of {total} keys. Keep this page open.', { n: progress.written, total: progress.total })}
+          <progress value={progress.written} max={progress.total} aria-hidden="true" />
+        </p>
+      )}
     </FormDialog>
   );
 }
@@ -113,21 +184,27 @@ function Preview({ action }: { action: Action }): JSX.Element {
     return <Differences before={stable} after={current} prefix={prefix} keys={diffKeys(stable, current)} />;
   }
   const { record } = action.target;
-  const plan = planChanges(configuration, record);
-  const force = plan.conflicts.length > 0;
-  const keys = planChanges(configuration, record, { force }).changes.map(({ key }) => key);
-  const reverted = keys.filter((key) => !plan.changes.some((change) => change.key === key));
+  const { plan, changes } = planAction(action);
+  const after = applyChanges(configuration, changes);
+  const keys = changes.map(({ key }) => key);
+  const planned = new Set(plan.changes.map(({ key }) => key));
+  const overwritten = keys.filter((key) => !planned.has(key));
+  const kept = diffKeys(after, decodeValues(record, prefix));
   return (
     <>
-      <Differences before={current} after={decodeValues(record, prefix)} prefix={prefix} keys={keys} />
-      {force ? (
+      <Differences before={current} after={after} prefix={prefix} keys={keys} />
+      {kept.length === 0 ? null : <p>{t('The drift in {keys} is kept.', { keys: formatKeys(kept, prefix) })}</p>}
+      {action.warning === undefined ? null : (
+        <p class="warn" role="alert">
+          {t('Warning: {why}', { why: action.warning })}
+        </p>
+      )}
+      {plan.conflicts.length === 0 ? null : (
         <label class="tick">
           <input type="checkbox" name="force" required />
-          {t('Also overwrite drifted keys: {keys}', {
-            keys: reverted.map((key) => shown(key.slice(prefix.length))).join(', '),
-          })}
+          {t('Also overwrite drifted keys: {keys}', { keys: formatKeys(overwritten, prefix) })}
         </label>
-      ) : null}
+      )}
     </>
   );
 }

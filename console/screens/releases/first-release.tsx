@@ -21,7 +21,7 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
       title={t('Publish the first release')}
       button={t('Publish')}
       languages={ONLY_ROSTERCTL}
-      commands={(form) => publishCommands(prefixIn(form), undefined, textIn(form, 'why'))}
+      commands={(form) => publishCommands(prefixIn(form), textIn(form, 'why'))}
       onSubmit={async (form) => {
         const prefix = prefixIn(form);
         await publishFirst(prefix, textIn(form, 'why'));

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { wasEverStable } from '../../../model/releases/release.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { personOf } from '../../fleet/problems.ts';
+import { formatAuthor, formatEditors } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
 import { address } from '../../route.ts';
 import { mayWrite } from '../../store/permissions.ts';
@@ -56,8 +56,9 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
                 {titleOf(release, releases)}
               </a>{' '}
               <span class="soft">{describeRelease(release, releases, state)}</span>
+              <small class="editors">{formatEditors(release.editors)}</small>
             </td>
-            <td class="by">{personOf(release.by)}</td>
+            <td class="by">{formatAuthor(release.author)}</td>
             <td class="soft">{when(release.time)}</td>
             <td class="n">{running.has(release.number) ? number(running.get(release.number)!) : ''}</td>
             <td class="n">

@@ -1,11 +1,13 @@
 /** One release compared with another, and the progress of its canary. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { applyChanges, getCurrentValues, planPromotion } from '../../../model/releases/plan.ts';
+import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
-import { personOf } from '../../fleet/problems.ts';
 import { Menu } from '../../parts/menu.tsx';
+import { formatAuthor, formatKeys } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
 import { address, route } from '../../route.ts';
 import { authorsOf } from '../../store/author.ts';
@@ -19,14 +21,18 @@ export interface ReleasePaneProps {
   readonly releases: readonly PastRelease[];
   readonly subscribers: readonly Subscriber[];
   readonly chosen: number;
+  /** The live keys; undefined until they are loaded. */
+  readonly entries: Configuration['entries'] | undefined;
 }
 
-export function ReleasePane({ state, releases, subscribers, chosen }: ReleasePaneProps): JSX.Element {
+export function ReleasePane({ state, releases, subscribers, chosen, entries }: ReleasePaneProps): JSX.Element {
   const { prefix } = state;
   const release = releases.find(({ number }) => number === chosen);
   if (release === undefined) return <section class="pad" />;
   const against = Number(route.value.query.get('against') ?? release.record.on);
   const others = releases.filter(({ number }) => number !== chosen);
+  const isCanary = getCanaryRelease(state) === chosen;
+  const isLive = isCanary && !route.value.query.has('against');
   return (
     <section class="pad" aria-label={t('Release {n}', { n: chosen })}>
       <Against
@@ -35,8 +41,9 @@ export function ReleasePane({ state, releases, subscribers, chosen }: ReleasePan
         other={others.find(({ number }) => number === against)}
         others={others}
         prefix={prefix}
+        entries={isLive ? entries : undefined}
       />
-      {getCanaryRelease(state) === chosen ? <CanaryProgress release={release} subscribers={subscribers} /> : null}
+      {isCanary ? <CanaryProgress release={release} subscribers={subscribers} /> : null}
     </section>
   );
 }
@@ -47,11 +54,24 @@ interface AgainstProps {
   /** Undefined: there is none, so that everything is new. */
   readonly other: PastRelease | undefined;
   readonly others: readonly PastRelease[];
+  /** Compares the canary with these live keys instead of with `other`. */
+  readonly entries: Configuration['entries'] | undefined;
 }
 
-function Against({ prefix, release, other, others }: AgainstProps): JSX.Element {
-  const after = useMemo(() => decodeValues(release.record, prefix), [release]);
-  const before = useMemo(() => decodeValues(other?.record, prefix), [other]);
+function compare({ prefix, release: { record }, other, entries }: AgainstProps) {
+  if (entries === undefined) {
+    return { before: decodeValues(other?.record, prefix), after: decodeValues(record, prefix), overridden: [] };
+  }
+  // Canary instances run the live keys with the changes that a promotion would make.
+  const { changes, conflicts } = planPromotion({ prefix, stable: other?.record, entries }, record);
+  const overridden = conflicts.map(({ key }) => key);
+  return { before: getCurrentValues({ entries }), after: applyChanges({ entries }, changes), overridden };
+}
+
+function Against(props: AgainstProps): JSX.Element {
+  const { prefix, release, other, others, entries } = props;
+  const { before, after, overridden } = useMemo(() => compare(props), [release, other, entries]);
+  const baseline = other === undefined ? t('an empty configuration') : t('release {n}', { n: other.number });
   const keys = useMemo(() => diffKeys(before, after), [before, after]);
   const all = new Set([...before.keys(), ...after.keys()]).size;
   return (
@@ -63,8 +83,12 @@ function Against({ prefix, release, other, others }: AgainstProps): JSX.Element 
           <>
             {t('Release {n} compared with', { n: release.number })}{' '}
             <Menu
-              title={other === undefined ? t('an empty configuration') : t('release {n}', { n: other.number })}
-              label={t('Compare with release {n}', { n: other?.number ?? 0 })}
+              title={entries === undefined ? baseline : t('the current values')}
+              label={
+                entries === undefined
+                  ? t('Compare with release {n}', { n: other?.number ?? 0 })
+                  : t('Compare with the current values')
+              }
               look="pick"
               kind="versions"
             >
@@ -78,6 +102,9 @@ function Against({ prefix, release, other, others }: AgainstProps): JSX.Element 
         )}{' '}
         <small>{t('{n} of {all} keys changed', { n: keys.length, all })}</small>
       </h2>
+      {overridden.length === 0 ? null : (
+        <p>{t('Drift overrides the canary’s changes to {keys}.', { keys: formatKeys(overridden, prefix) })}</p>
+      )}
       <Differences before={before} after={after} prefix={prefix} keys={keys} />
     </>
   );
@@ -100,7 +127,7 @@ function CanaryProgress({
   release: PastRelease;
   subscribers: readonly Subscriber[];
 }): JSX.Element {
-  const { number, by, time: started } = release;
+  const { number, author, time: started } = release;
   const running = subscribers.filter(({ runs, rejection }) => runs === number && rejection === undefined);
   const rejecting = subscribers.filter(({ rejection }) => rejection?.release === number).slice(0, EVENTS_MAX);
   const times = useReportTimes([...rejecting, ...running]);
@@ -121,7 +148,7 @@ function CanaryProgress({
     });
   }
   events.sort((a, b) => b.at - a.at);
-  events.push({ at: started, who: personOf(by), what: t('Started the canary'), isBad: false });
+  events.push({ at: started, who: formatAuthor(author), what: t('Started the canary'), isBad: false });
   return (
     <section class="part">
       <h2>{t('Canary progress')}</h2>

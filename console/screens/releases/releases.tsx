@@ -1,6 +1,7 @@
 /** The releases of a configuration: which instances run them, their differences, and the actions on them. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { findDrift } from '../../../model/releases/plan.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import { Said } from '../../fleet/lede.tsx';
 import { Menu } from '../../parts/menu.tsx';
@@ -13,6 +14,7 @@ import {
   followReports,
   resolveState,
 } from '../../releases/configurations.ts';
+import { formatKeys } from '../../releases/format.ts';
 import { address, route } from '../../route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
 import { mayWrite, writable } from '../../store/permissions.ts';
@@ -23,7 +25,7 @@ import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Runs } from './runs.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
-import { type Loaded, useDrift, useOrphans, useReleases } from './use-releases.ts';
+import { type Loaded, useEntries, useOrphans, useReleases } from './use-releases.ts';
 import './releases.css';
 
 export function Screen(): JSX.Element {
@@ -117,7 +119,9 @@ function Configuration({
   const subscribers = findSubscribers(state);
   const canary = getCanaryRelease(state);
   const findRelease = (release: number | undefined) => releases.find(({ number }) => number === release);
-  const drift = useDrift(prefix, findRelease(record.release)?.record);
+  const stable = findRelease(record.release)?.record;
+  const entries = useEntries(prefix);
+  const drift = useMemo(() => (entries === undefined ? [] : findDrift({ prefix, stable, entries })), [stable, entries]);
   const isDamaged = status?.isDamaged === true;
   const chosen = Number(route.value.query.get('release') ?? canary ?? record.release);
   return (
@@ -143,7 +147,7 @@ function Configuration({
         {drift.length === 0 ? null : (
           <p>
             {t('Drift detected in {keys}. The current values differ from the stable release.', {
-              keys: drift.map((key) => shown(key.slice(prefix.length))).join(', '),
+              keys: formatKeys(drift, prefix),
             })}
           </p>
         )}
@@ -161,7 +165,7 @@ function Configuration({
         <section class="pad" aria-label={t('Releases')}>
           <ReleaseList state={state} releases={releases} subscribers={subscribers} chosen={chosen} ask={ask} />
         </section>
-        <ReleasePane state={state} releases={releases} subscribers={subscribers} chosen={chosen} />
+        <ReleasePane state={state} entries={entries} releases={releases} subscribers={subscribers} chosen={chosen} />
       </div>
       {question === undefined ? null : <Ask prefix={prefix} question={question} onClose={() => ask(undefined)} />}
       {isNew ? <FirstRelease onClose={() => setNew(false)} /> : null}

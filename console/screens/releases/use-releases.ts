@@ -1,11 +1,9 @@
 /** Loads what the screen shows of one configuration, and loads it again when its records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
-import { findDrift } from '../../../model/releases/plan.ts';
-import type { ReleaseStatus } from '../../../model/releases/reader.ts';
-import type { ReleaseRecord } from '../../../model/releases/release.ts';
+import type { Configuration, ReleaseStatus } from '../../../model/releases/reader.ts';
 import { configurationsMirror, orphans } from '../../releases/configurations.ts';
-import { type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
+import { listReadableConfigurations, type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
 
@@ -61,7 +59,7 @@ export function useOrphans(): boolean {
     let isObsolete = false;
     const search = async () => {
       // The mirror of the records reports the same errors.
-      const all = await reader.listConfigurations().catch(() => []);
+      const all = await listReadableConfigurations().catch(() => []);
       if (isObsolete) return;
       orphans.value = all.filter((prefix) => !pairs.has(configurationKey(prefix)));
       setKnown(true);
@@ -74,10 +72,9 @@ export function useOrphans(): boolean {
   return isKnown;
 }
 
-export function useDrift(prefix: Bytes, stable: ReleaseRecord | undefined): readonly Bytes[] {
+/** The live keys; undefined until they are loaded. */
+export function useEntries(prefix: Bytes): Configuration['entries'] | undefined {
   const mirror = useMemo(() => new Mirror(PAGE), [prefix]);
   useEffect(() => mirror.follow([prefix]), [mirror]);
-  const { value: entries } = mirror.pairs;
-  const isReady = mirror.state.value === 'ready';
-  return useMemo(() => (isReady ? findDrift({ prefix, stable, entries }) : []), [stable, entries, isReady]);
+  return mirror.state.value === 'ready' ? mirror.pairs.value : undefined;
 }

@@ -93,4 +93,25 @@ export const releases: Readonly<Record<string, string>> = {
   'Release {n} is missing or damaged.': '版本 {n} 不存在或已损坏。',
   'The configuration has changed. Review it and try again.': '配置已变更，请检查后重试。',
   'release {n}': '版本 {n}',
+  'The configuration changed after {n} of {total} keys were rolled back. Roll back again to finish.':
+    '已回滚 {total} 个键中的 {n} 个，随后配置发生变更。请再次回滚以完成操作。',
+  'Rolling back: {n} of {total} keys. Keep this page open.': '正在回滚：{n}/{total} 个键。请勿关闭此页面。',
+  'The release does not match the schema for {prefix}: {rule}': '该版本不符合 {prefix} 的 Schema：{rule}',
+  'The schema for {prefix} is invalid: {why}': '{prefix} 的 Schema 无效：{why}',
+  'Failed to run schema validation. Reload the page and try again.': '无法运行 Schema 校验，请刷新页面后重试。',
+  'Correct the values. If another layer provides them, list its prefix in the schema under "{keyword}".':
+    '请修正这些值。如果它们由其他配置层提供，请在 Schema 的“{keyword}”中列出该层的前缀。',
+  'To roll back anyway, save a copy of the schema at {key}, delete that key, and try again.':
+    '如仍要回滚，请先备份 {key} 中的 Schema，删除该键后重试。',
+  'Warning: {why}': '警告：{why}',
+  'This would overwrite drift in {keys}. Nothing was changed.': '此操作会覆盖 {keys} 的配置漂移，未做任何更改。',
+  'The drift in {keys} is kept.': '将保留 {keys} 的配置漂移。',
+  'Drift overrides the canary’s changes to {keys}.': '配置漂移覆盖了灰度版本对 {keys} 的变更。',
+  'the current values': '当前值',
+  'Compare with the current values': '与当前值对比',
+  'Also written by {names}': '其他写入者：{names}',
+  'unknown users': '未知用户',
+  'Permission denied: cannot read the prefix {prefix}': '权限不足：无法读取前缀 {prefix}',
+  'Permission denied: cannot read the key {key}': '权限不足：无法读取键 {key}',
+  'Permission denied: cannot write the key {key}': '权限不足：无法写入键 {key}',
 };

@@ -1,0 +1,24 @@
+/** Key lists and authors as the Releases screen shows them. */
+import type { Editors, Writer } from '../../model/releases/editors.ts';
+import { type Bytes, shown } from '../store/bytes.ts';
+import { list, t } from '../text/text.ts';
+
+const KEYS_MAX = 20;
+
+/** Relative to `prefix`. */
+export function formatKeys(keys: readonly Bytes[], prefix: Bytes): string {
+  const names = keys.slice(0, KEYS_MAX).map((key) => shown(key.slice(prefix.length)));
+  return [...names, ...(keys.length > KEYS_MAX ? [t('{n} more', { n: keys.length - KEYS_MAX })] : [])].join(', ');
+}
+
+/** The whole name, because `ann@a` and `ann@b` are different users. */
+export function formatAuthor({ name, claimed }: Writer): string {
+  if (name === '') return t('Unknown');
+  return claimed ? t('{name} (unverified)', { name }) : name;
+}
+
+/** '' if nobody else wrote to the record. */
+export function formatEditors({ named, hasUnknown }: Editors<Writer>): string {
+  const names = [...named.map(formatAuthor), ...(hasUnknown ? [t('unknown users')] : [])];
+  return names.length === 0 ? '' : t('Also written by {names}', { names: list(names) });
+}
