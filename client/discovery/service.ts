@@ -198,6 +198,12 @@ export class Service extends Live<readonly ServiceInstance[]> {
     const [list] = this.#lists();
     // Callers connect to the port.
     const instances = list?.guarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
+    // By layout and ID, whichever layout was listed first. Held instances come last.
+    const rank = ({ id, held }: ServiceInstance): number => {
+      const records = list?.instances.get(id)?.records ?? [];
+      return held ? this.#roots.length : Math.min(...records.map(({ prefix }) => this.#roots.indexOf(prefix)));
+    };
+    instances.sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
     const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.mark !== undefined;
     this.#wasMarked ||= instances.some(isMarked);
     // The guard is not saved, so the file of a service without markers keeps the list from before it.
