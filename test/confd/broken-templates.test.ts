@@ -26,7 +26,7 @@ const withPartial = { main: `{{> part}}${LIST_HBS}`, part: '# by hand\n' };
 const CASES: Readonly<Record<string, Case>> = {
   'a missing end': { good: go, broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'], says: /main:1/ },
   'an unclosed block of Handlebars': { good: { main: LIST_HBS }, broken: ['main', '{{#gets "/up/*"}}'], says: /main/ },
-  'an unknown function': { good: go, broken: ['main', `{{if service "x"}}{{end}}${LIST}`], says: /service/ },
+  'an unknown function': { good: go, broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`], says: /plugin/ },
   'a key that does not exist': { good: go, broken: ['main', `{{getv "/up/typo"}}${LIST}`], says: /\/up\/typo/ },
   'UTF-16 text': { good: go, broken: ['main', '{\0{\0x\0}\0}\0'], says: /UTF-16/ },
   'a deleted file': { good: go, broken: ['main', undefined], says: /ENOENT/ },

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { connect, type Freshness } from '../../client/index.ts';
+import { isReport } from '../../model/prefixes.ts';
 import { backupFiles } from '../../server/storage/snapshot/backup-folder.ts';
 import { archivedChanges } from '../../server/storage/snapshot/change-archive.ts';
 import { Actor } from '../e2e/road/stage.ts';
@@ -156,7 +157,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
       const values: string[] = [];
       const { revision } = (await backupFiles(backups, 'snapshot')).at(-1)!;
       for await (const { events } of archivedChanges(backups, revision, Number.POSITIVE_INFINITY)) {
-        values.push(...events.map(({ kv }) => Buffer.from(kv!.value).toString()));
+        for (const { kv } of events) if (!isReport(kv!.key)) values.push(Buffer.from(kv!.value).toString());
       }
       return values;
     },

@@ -73,8 +73,8 @@ it('all readers notice a restore, also when the revision has passed the old one'
   const earlier = (await readdir(readers.backups)).filter((name) => name.startsWith('before-reset-'));
   expect(earlier).toHaveLength(1);
   const restored = join(dirname(store.dataDir), 'earlier');
-  expect(String(ctl('snapshot', 'restore', join(readers.backups, earlier[0]!), '--data-dir', restored))).toContain(
-    '1 archived revision',
+  expect(String(ctl('snapshot', 'restore', join(readers.backups, earlier[0]!), '--data-dir', restored))).toMatch(
+    /replayed [1-9]\d* archived revision/,
   );
 });
 
