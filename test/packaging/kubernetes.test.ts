@@ -74,7 +74,9 @@ describe('the Kubernetes manifests', () => {
     });
 
     async function start({ args }: Container, pod: string, env = {}) {
-      const own = args.map((arg) => arg.replaceAll('$(POD_NAME)', pod).replace('/var/lib/roster', join(folder, pod)));
+      const own = args.map((arg) =>
+        arg.replaceAll('$(POD_NAME)', pod).replace(/\/var\/lib\/roster|\/tmp\/confd/, join(folder, pod)),
+      );
       const translated = await Promise.all(own.map((arg) => places.translate(arg, pod)));
       const actor = startRosterCommand(translated, env);
       actors.push(actor);
