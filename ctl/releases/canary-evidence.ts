@@ -3,8 +3,9 @@ import { isDenial } from '../../client/denial.ts';
 import { decodeUtf8, encodeUtf8 } from '../../model/byte-text.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import type { Subscriber } from '../../model/releases/subscribers.ts';
+import { mergeRecords } from '../../model/services/catalog.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import { DEFAULT_PREFIXES, readInstance } from '../../model/services/layout.ts';
+import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../model/services/layout.ts';
 import { listEntries } from '../../model/store.ts';
 import { CommandError, type Context } from '../context.ts';
 import { printable } from '../output/columns.ts';
@@ -59,7 +60,7 @@ export class ServiceHealth {
 
   /** By node and by ID. */
   async #readService(service: string): Promise<Map<string, Instance[]>> {
-    const instances = new Map<string, Instance>();
+    const records: InstanceRecord[] = [];
     for (const root of [DEFAULT_PREFIXES.address, DEFAULT_PREFIXES.json]) {
       const entries = await listEntries(openStore(this.#context), encodeUtf8(`${root}/${service}/`)).catch(
         (error: unknown) => {
@@ -68,11 +69,11 @@ export class ServiceHealth {
       );
       for (const { key, value } of entries) {
         const record = readInstance(decodeUtf8(key.slice(root.length + 1)) ?? '', decodeUtf8(value) ?? '');
-        if (!(record instanceof InvalidRecord)) instances.set(record.instance.id, record.instance);
+        if (!(record instanceof InvalidRecord)) records.push(record);
       }
     }
     const byPlace = new Map<string, Instance[]>();
-    for (const instance of instances.values()) {
+    for (const { instance } of mergeRecords(records)) {
       for (const place of new Set([instance.id, instance.node ?? instance.id]))
         byPlace.set(place, [...(byPlace.get(place) ?? []), instance]);
     }

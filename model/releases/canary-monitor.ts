@@ -30,7 +30,7 @@ interface Interruption {
 interface Tracked {
   /** By the key of each report: the last process, and its absence or replacement. */
   readonly reports: Map<string, Interruption & { process: string }>;
-  readonly illness: Interruption;
+  readonly healthFailure: Interruption;
   appliedMs: number | undefined;
   pendingSinceMs: number | undefined;
   readySinceMs: number | undefined;
@@ -48,7 +48,7 @@ export class CanaryMonitor {
     for (const { name, reporters } of canaries) {
       this.#canaries.set(name, {
         reports: new Map(reporters.map(({ key, process }) => [key, { process, count: 0, sinceMs: undefined }])),
-        illness: { count: 0, sinceMs: undefined },
+        healthFailure: { count: 0, sinceMs: undefined },
         appliedMs: undefined,
         pendingSinceMs: undefined,
         readySinceMs: undefined,
@@ -95,7 +95,7 @@ export class CanaryMonitor {
         return isReplaced ? 'restarted' : 'vanished';
       if (isReplaced) Object.assign(report, { process, sinceMs: undefined });
     }
-    if (!this.#tolerates(tracked, tracked.illness, isUnhealthy, nowMs)) return 'unhealthy';
+    if (!this.#tolerates(tracked, tracked.healthFailure, isUnhealthy, nowMs)) return 'unhealthy';
 
     const isApplied = subscriber?.runs === this.#release;
     if (isApplied) tracked.appliedMs ??= nowMs;
