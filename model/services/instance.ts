@@ -1,6 +1,8 @@
 /** An instance of a service, and its stored value in the layouts `address` and `json`. */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString } from '../json.ts';
+import { type CheckResult, readCheckResults } from './check-result.ts';
+import { type ConsulDetails, readConsulDetails } from './consul-details.ts';
 import { isInstanceAddress } from './ip-address.ts';
 
 export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;
@@ -16,7 +18,6 @@ const STATES = ['starting', 'up', 'failing', 'draining', 'maintenance'] as const
  */
 export type ServiceState = (typeof STATES)[number];
 
-const CHECK_STATUSES = ['passing', 'warning', 'critical'] as const;
 const PORT_MAX = 65_535;
 
 export interface Instance {
@@ -38,6 +39,8 @@ export interface Instance {
   readonly addresses: Readonly<Record<string, string>>;
   /** Present if the node has checks of its own. */
   readonly host?: HostHealth | undefined;
+  /** Present if the instance was registered in Consul's format. */
+  readonly consul?: ConsulDetails | undefined;
 }
 
 /** The checks of a node. A critical one makes all its instances unhealthy. */
@@ -47,16 +50,7 @@ export interface HostHealth {
   readonly checks: readonly HostCheck[];
 }
 
-export interface HostCheck {
-  readonly id: string;
-  readonly name: string;
-  readonly status: (typeof CHECK_STATUSES)[number];
-  readonly notes: string;
-  /** The output when the check entered this status. */
-  readonly output: string;
-  /** `http`, `tcp`, `grpc`, `script`, `ttl` or `maintenance`. */
-  readonly type: string;
-}
+export type HostCheck = CheckResult;
 
 /** What a writer supplies. The weight is derived from the state and the attribute `weight`. */
 export interface InstanceDefinition extends Omit<Instance, 'weight' | 'addresses'> {
@@ -69,9 +63,9 @@ export type InstanceName = Pick<Instance, 'name' | 'id'>;
 
 /** The field order is fixed, so that an unchanged instance causes no write. */
 export function toDocument(definition: InstanceDefinition): object {
-  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node } = definition;
+  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node, consul } = definition;
   const weight = state === 'up' ? readWeightAttribute(attrs) : 0;
-  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node };
+  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul };
 }
 
 /** Ignores unknown fields, which newer agents and other writers may add. */
@@ -93,6 +87,7 @@ function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, 
   if (attrs === undefined) return rejectField('attrs', 'an object with string values');
   if (addresses === undefined) return rejectField('addresses', 'an object with string values');
   const host = readHostHealth(fields.host);
+  const consul = readConsulDetails(fields.consul);
   const node = isString(fields.node) && fields.node !== '' ? fields.node : readNodeFromId(id);
   return {
     name,
@@ -107,6 +102,7 @@ function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, 
     addresses,
     ...(host && { host }),
     ...(node && { node }),
+    ...(consul && { consul }),
   };
 }
 
@@ -119,16 +115,9 @@ function readStringMap(value: unknown = {}): Readonly<Record<string, string>> | 
 
 /** Other writers use `host` for a host name, so another form does not invalidate the instance. */
 function readHostHealth(value: unknown): HostHealth | undefined {
-  if (!isObject(value) || !isOneOf(value.state, STATES) || !Array.isArray(value.checks)) return undefined;
-  const checks: HostCheck[] = [];
-  for (const check of value.checks) {
-    if (!isObject(check)) return undefined;
-    const { id, name = '', status, notes = '', output = '', type = '' } = check;
-    if (!isString(id) || !isString(name) || !isOneOf(status, CHECK_STATUSES)) return undefined;
-    if (!isString(notes) || !isString(output) || !isString(type)) return undefined;
-    checks.push({ id, name, status, notes, output, type });
-  }
-  return { state: value.state, checks };
+  if (!isObject(value) || !isOneOf(value.state, STATES)) return undefined;
+  const checks = readCheckResults(value.checks);
+  return checks && { state: value.state, checks };
 }
 
 /** Returns `ip:port`, with brackets around an IPv6 address. */

@@ -1,0 +1,34 @@
+/** The stored result of one health check, of a node or of an instance. */
+import { isObject, isOneOf, isString } from '../json.ts';
+
+export const CHECK_STATUSES = ['passing', 'warning', 'critical'] as const;
+export type CheckStatus = (typeof CHECK_STATUSES)[number];
+
+export interface CheckResult {
+  readonly id: string;
+  readonly name: string;
+  readonly status: CheckStatus;
+  readonly notes: string;
+  /** The output when the check entered this status. */
+  readonly output: string;
+  /** `http`, `tcp`, `grpc`, `script`, `ttl` or `maintenance`. */
+  readonly type: string;
+}
+
+/** Returns undefined unless `value` is a list of check results. */
+export function readCheckResults(value: unknown): CheckResult[] | undefined {
+  if (!Array.isArray(value)) return undefined;
+  const checks: CheckResult[] = [];
+  for (const check of value) {
+    if (!isObject(check)) return undefined;
+    const { id, name = '', status, notes = '', output = '', type = '' } = check;
+    if (!isString(id) || !isString(name) || !isOneOf(status, CHECK_STATUSES)) return undefined;
+    if (!isString(notes) || !isString(output) || !isString(type)) return undefined;
+    checks.push({ id, name, status, notes, output, type });
+  }
+  return checks;
+}
+
+export function worstStatus(checks: readonly Pick<CheckResult, 'status'>[]): CheckStatus {
+  return CHECK_STATUSES.findLast((wanted) => checks.some(({ status }) => status === wanted)) ?? 'passing';
+}

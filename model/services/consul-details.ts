@@ -1,0 +1,53 @@
+/** The parts of a Consul registration that the other fields of an instance cannot express. */
+import { isIntegerUpTo, isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
+import { type CheckResult, readCheckResults } from './check-result.ts';
+
+export const CONSUL_WEIGHT_MAX = 65_535;
+
+export interface ConsulDetails {
+  /** As registered, and unique only on its node. */
+  readonly id: string;
+  /** The ID under which versions before 0.3.0 stored the instance, if it was different. */
+  readonly formerId?: string | undefined;
+  /** Set if the registered address is a host name. The instance's `ip` is what its agent resolved. */
+  readonly hostname?: string | undefined;
+  /** The agent cannot resolve `hostname`. The instance stays `starting`, so only outputs that return the name use it. */
+  readonly isUnresolved?: true | undefined;
+  /** Unlike `attrs`, with keys in their original case. */
+  readonly meta: Readonly<Record<string, string>>;
+  /** The weight while a check is warning. */
+  readonly warningWeight: number;
+  readonly enableTagOverride?: true | undefined;
+  readonly checks: readonly CheckResult[];
+  /** The reason for maintenance mode. */
+  readonly reason?: string | undefined;
+}
+
+/** Returns undefined for any other form, which does not invalidate the instance. */
+export function readConsulDetails(value: unknown): ConsulDetails | undefined {
+  if (!isObject(value)) return undefined;
+  const { id, formerId, hostname, meta = {}, warningWeight = 1, reason } = value;
+  const checks = readCheckResults(value.checks ?? []);
+  if (!isString(id) || id === '' || !isOptionalString(formerId) || !isOptionalString(reason)) return undefined;
+  if (hostname !== undefined && !(isString(hostname) && isHostname(hostname))) return undefined;
+  if (!isRecordOf(meta, isString) || !isIntegerUpTo(warningWeight, CONSUL_WEIGHT_MAX) || !checks) return undefined;
+  return {
+    id,
+    formerId,
+    hostname,
+    isUnresolved: value.isUnresolved === true || undefined,
+    meta: meta as ConsulDetails['meta'],
+    warningWeight,
+    enableTagOverride: value.enableTagOverride === true || undefined,
+    checks,
+    reason,
+  };
+}
+
+/** Allows underscores, which container names contain. Dotted numbers are a mistyped IP address. */
+export function isHostname(text: string): boolean {
+  const name = text.replace(/\.$/, '');
+  return (
+    name.length <= 253 && !/^[\d.]*\.\d+$/.test(name) && name.split('.').every((label) => /^[\w-]{1,63}$/.test(label))
+  );
+}

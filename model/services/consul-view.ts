@@ -1,0 +1,58 @@
+/** An instance in Consul's terms, however it was registered. The Consul API, DNS and templates share these rules. */
+import { type CheckResult, type CheckStatus, worstStatus } from './check-result.ts';
+import type { Instance } from './instance.ts';
+
+type Viewed = Pick<Instance, 'name' | 'id' | 'ip' | 'state' | 'attrs' | 'host' | 'consul'>;
+
+const STATE_CHECKS = {
+  starting: ['starting', 'Service Starting'],
+  failing: ['flapping', 'Flap Damping'],
+  draining: ['draining', 'Service Draining'],
+  maintenance: ['maintenance', 'Service Maintenance Mode'],
+} as const;
+
+export const consulIdOf = ({ id, consul }: Viewed): string => consul?.id ?? id;
+export const consulAddressOf = ({ ip, consul }: Viewed): string => consul?.hostname ?? ip;
+export const consulMetaOf = ({ attrs, consul }: Viewed): Instance['attrs'] => consul?.meta ?? attrs;
+
+/** Consul's text for maintenance mode without a reason. */
+export function defaultReason(scope: 'node' | 'service'): string {
+  return `Maintenance mode is enabled for this ${scope}, but no reason was provided. This is a default message.`;
+}
+
+/** An instance that was not registered in Consul's format has one check, which stands for its state. */
+export function listServiceChecks(instance: Viewed): CheckResult[] {
+  const { name, id, consul } = instance;
+  if (consul !== undefined) return [...listStateChecks(instance), ...applyGuard(instance, consul.checks)];
+  const { state } = instance.host ?? instance;
+  const status = state === 'up' ? 'passing' : 'critical';
+  return [{ id: `service:${id}`, name: `Service '${name}' check`, status, notes: '', output: state, type: '' }];
+}
+
+/** The checks of the instance's node, without `serfHealth`. */
+export function listNodeChecks(instance: Viewed): CheckResult[] {
+  return applyGuard(instance, instance.host?.checks ?? []);
+}
+
+/** Returns a critical check if the instance is out of use for a reason other than its own checks. */
+export function listStateChecks(instance: Viewed, reason = instance.consul?.reason): CheckResult[] {
+  const { state } = instance.host ?? instance;
+  const { checks = [], isUnresolved } = instance.consul ?? {};
+  const isExplained = isUnresolved || worstStatus(checks) === 'critical';
+  if (state === 'up' || (isExplained && (state === 'starting' || state === 'failing'))) return [];
+  const [kind, name] = STATE_CHECKS[state];
+  const [notes, type] = state === 'maintenance' ? [reason || defaultReason('service'), state] : ['', ''];
+  return [{ id: `_service_${kind}:${consulIdOf(instance)}`, name, status: 'critical', notes, output: '', type }];
+}
+
+/** DNS returns every instance that is not `critical`, and `?passing` only those that are `passing`. */
+export function consulStatusOf(instance: Viewed): CheckStatus {
+  return worstStatus([...listNodeChecks(instance), ...listServiceChecks(instance)]);
+}
+
+/** `--max-withdrawn` keeps an instance `up` although a check is critical, and clients must keep using it. */
+function applyGuard({ state }: Viewed, checks: readonly CheckResult[]): CheckResult[] {
+  return checks.map((check) =>
+    state === 'up' && check.status === 'critical' ? { ...check, status: 'passing' } : check,
+  );
+}
