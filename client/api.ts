@@ -29,6 +29,11 @@ export interface CallOptions {
   reason?: string | undefined;
 }
 
+export interface DelegatedCall extends CallTarget {
+  /** Another user's token. Roster records the write under that user, but checks this client's permissions. */
+  authorToken?: string | undefined;
+}
+
 /** The target of a call: any reachable endpoint, or the named one. */
 export interface CallTarget extends CallOptions {
   endpoint?: string;

@@ -12,6 +12,7 @@ import type {
   ChangesResponse,
   RevisionAtResponse,
 } from '../core/wire/history.ts';
+import { AUTHOR_TOKEN_HEADER } from '../core/wire/history.ts';
 import type {
   AlarmMember,
   DeleteRangeRequest,
@@ -31,7 +32,16 @@ import type {
   TxnResponse,
 } from '../core/wire/messages.ts';
 import { Backoff, onAbort, sleep } from '../lib/host/wait.ts';
-import type { CallOptions, CallTarget, KeepLeaseOptions, KeptLease, Key, WatchItem, WatchOptions } from './api.ts';
+import type {
+  CallOptions,
+  CallTarget,
+  DelegatedCall,
+  KeepLeaseOptions,
+  KeptLease,
+  Key,
+  WatchItem,
+  WatchOptions,
+} from './api.ts';
 import { checkCall } from './call-options.ts';
 import { type ConnectionOptions, cancelled, type Endpoint, type RequestMetadata, wasUnhandled } from './endpoint.ts';
 import { EndpointSet } from './endpoint-set.ts';
@@ -88,6 +98,11 @@ export class Client extends KeyCalls {
     this.#leases = new LeaseKeeper(this.#endpoints, (id, options) => this.#revokeKept(id, options));
   }
 
+  /** The current login token; undefined before the first call, and without credentials. */
+  get token(): string | undefined {
+    return this.#endpoints.login.token;
+  }
+
   // ---- keys
 
   range(request: Partial<RangeRequest>, options?: CallTarget): Promise<RangeResponse> {
@@ -102,7 +117,7 @@ export class Client extends KeyCalls {
     return this.#call(rpcs.deleteRange, request, options);
   }
 
-  txn(request: Partial<TxnRequest>, options?: CallTarget): Promise<TxnResponse> {
+  txn(request: Partial<TxnRequest>, options?: DelegatedCall): Promise<TxnResponse> {
     return this.#call(onlyReads(request) ? readOnlyTxn : rpcs.txn, request, options);
   }
 
@@ -154,7 +169,7 @@ export class Client extends KeyCalls {
   }
 
   /** Grants a lease that the caller must renew. With `id` 0, the server chooses an id. */
-  leaseGrant(ttlSeconds: number, options?: CallTarget & { id?: bigint }): Promise<LeaseGrantResponse> {
+  leaseGrant(ttlSeconds: number, options?: DelegatedCall & { id?: bigint }): Promise<LeaseGrantResponse> {
     return this.#grant(ttlSeconds, options);
   }
 
@@ -169,7 +184,7 @@ export class Client extends KeyCalls {
     return this.#call(rpcs.leaseGrant, { TTL: BigInt(ttlSeconds), ID: options?.id ?? 0n }, options, onSend);
   }
 
-  async leaseRevoke(id: bigint, options?: CallTarget): Promise<void> {
+  async leaseRevoke(id: bigint, options?: DelegatedCall): Promise<void> {
     await this.#call(rpcs.leaseRevoke, { ID: id }, options);
   }
 
@@ -298,9 +313,14 @@ export class Client extends KeyCalls {
     }
   }
 
-  #metadata(options: CallTarget | undefined): RequestMetadata {
-    const { reason } = options ?? {};
-    return reason === undefined ? this.#authorship : { ...this.#authorship, ...authorshipHeaders({ reason }, refused) };
+  #metadata(options: DelegatedCall | undefined): RequestMetadata {
+    const { reason, authorToken } = options ?? {};
+    if (reason === undefined && authorToken === undefined) return this.#authorship;
+    return {
+      ...this.#authorship,
+      ...authorshipHeaders({ reason }, refused),
+      ...(authorToken !== undefined && { [AUTHOR_TOKEN_HEADER]: authorToken }),
+    };
   }
 
   /** Connects until `deadline` and logs in until `callDeadline`. */

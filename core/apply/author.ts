@@ -7,7 +7,7 @@ const { UNKNOWN, USER, CLAIMED, LEASE } = AuthorKind.values;
 export function authorOf({ time_ms = 0, requester, signature }: InternalRequest): Author {
   const reason = signature?.reason ?? '';
   const automated = signature?.automated ?? false;
-  if (requester !== undefined && requester.user !== '')
+  if (requester !== undefined && requester.user !== '' && !signature?.verified)
     return { time_ms, name: requester.user, kind: USER, reason, automated };
   // Members change keys by themselves only when a lease expires.
   if (requester?.internal === true) return { time_ms, name: '', kind: LEASE, reason, automated };

@@ -26,6 +26,8 @@ import {
  */
 export const AUTHOR_HEADER = 'x-roster-author';
 export const REASON_HEADER = 'x-roster-reason';
+/** The token of the user on whose behalf the caller writes. It names the author and grants no permissions. */
+export const AUTHOR_TOKEN_HEADER = 'x-roster-author-token';
 /** Limits in bytes of UTF-8. */
 export const AUTHOR_BYTES_MAX = 128;
 export const REASON_BYTES_MAX = 512;

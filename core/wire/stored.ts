@@ -238,9 +238,9 @@ export type Requester = Decoded<typeof Requester>;
 
 /** What the client of a write says about itself. Only stored, never checked. */
 export const Signature = message('roster.Signature', {
-  /** Empty while auth is enabled: the requester counts. */
+  /** While auth is enabled, empty unless the requester writes on behalf of this user. */
   name: string(1),
-  /** The name is the common name of a verified certificate. */
+  /** The name comes from a verified certificate or author token. */
   verified: bool(2),
   reason: string(3),
   /** The client is an agent or renderer. */

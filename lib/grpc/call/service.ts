@@ -55,6 +55,8 @@ export interface Admission {
   readonly decided: boolean;
   /** Name of the caller, once a check has identified it. */
   readonly user: string | undefined;
+  /** The user on whose behalf the caller writes, once a proposal has verified its token. */
+  readonly author: string | undefined;
   /** Checks against this member's state. */
   check(request: object, done: CheckDone): void;
   /** Like `check`, but refuses only after a ReadIndex, because this member may lag behind. */

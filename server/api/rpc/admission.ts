@@ -5,10 +5,11 @@
  */
 import { entryRefusal } from '../../../core/auth/needs.ts';
 import type { Permit } from '../../../core/auth/permit.ts';
-import { RosterError, rosterError } from '../../../core/errors.ts';
+import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
 import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
+import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';
 import type { Admission, CallContext, CheckDone } from '../../../lib/grpc/call/service.ts';
 import type { KnownUser } from '../security/tokens.ts';
 import type { RpcContext } from './context.ts';
@@ -27,6 +28,7 @@ interface Session {
 export class CallAdmission implements Admission {
   decided = false;
   user: string | undefined;
+  author: string | undefined;
   readonly #context: RpcContext;
   readonly #call: CallContext;
   readonly #access: Access;
@@ -76,7 +78,26 @@ export class CallAdmission implements Admission {
   }
 
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void {
-    this.#propose(request, done, AUTH_CHANGED_RETRIES_MAX, false);
+    const token = this.#call.metadata(AUTHOR_TOKEN_HEADER);
+    if (token === undefined) {
+      this.#propose(request, done, AUTH_CHANGED_RETRIES_MAX, false);
+      return;
+    }
+    const { machine, security } = this.#context;
+    security.tokens.identify(token, (author) => {
+      if (author === undefined || (author.revision ?? Infinity) < machine.auth.revision) {
+        // InvalidAuthToken would make the caller replace its own token.
+        return done(otherError(GrpcStatus.INVALID_ARGUMENT, `the ${AUTHOR_TOKEN_HEADER} header is not a valid token`));
+      }
+      this.author = author.user;
+      const signature = {
+        name: author.user,
+        verified: true,
+        reason: request.signature?.reason ?? '',
+        automated: false,
+      };
+      this.#propose(machine.keepsAuthors ? { ...request, signature } : request, done, AUTH_CHANGED_RETRIES_MAX, false);
+    });
   }
 
   /** `confirmed`: a ReadIndex has shown that this member is up to date. */

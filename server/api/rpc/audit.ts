@@ -83,7 +83,8 @@ function stream(context: RpcContext, method: StreamMethod): StreamMethod {
 }
 
 /** While auth is off, the user is the name in the client's certificate, if there is one. */
-function callerOf({ admission, commonName, remote }: CallContext): { user?: string; remote: string } {
+function callerOf({ admission, commonName, remote }: CallContext): { user?: string; via?: string; remote: string } {
   const user = admission?.user ?? commonName;
-  return user === undefined || user === '' ? { remote } : { user, remote };
+  if (user === undefined || user === '') return { remote };
+  return admission?.author === undefined ? { user, remote } : { user: admission.author, via: user, remote };
 }

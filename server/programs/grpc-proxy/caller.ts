@@ -5,11 +5,19 @@
 import type { RequestMetadata } from '../../../client/endpoint.ts';
 import { VERIFIES_HEADER } from '../../../client/watch/watch-hub.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
-import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
+import { AUTHOR_HEADER, AUTHOR_TOKEN_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 
 /** The metadata that etcd's servers and Roster read. Anything else is not forwarded. */
-const FORWARDED = ['token', 'authorization', 'client-api-version', 'hasleader', AUTHOR_HEADER, REASON_HEADER] as const;
+const FORWARDED = [
+  'token',
+  'authorization',
+  'client-api-version',
+  'hasleader',
+  AUTHOR_HEADER,
+  AUTHOR_TOKEN_HEADER,
+  REASON_HEADER,
+] as const;
 
 /** The metadata to forward with a call. */
 export function metadataOf(call: CallContext): RequestMetadata {
