@@ -1,5 +1,5 @@
 /** A caller that has presented a token, and what the store permits it. */
-import type { CallOptions } from '../../../client/api.ts';
+import type { CallOptions, DelegatedCall } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
 import { absent, del, get, present } from '../../../client/txn.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
@@ -21,6 +21,14 @@ export class Caller {
   constructor(id: string, client: Client) {
     this.id = id;
     this.#client = client;
+  }
+
+  /**
+   * Options that record a write of the agent under this caller. The caller cannot write by itself: flags, locks and
+   * sessions are outside its permissions.
+   */
+  get attribution(): DelegatedCall {
+    return { authorToken: this.#client.token };
   }
 
   close(): void {

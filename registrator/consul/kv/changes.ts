@@ -174,7 +174,10 @@ export class Changes {
     for await (const update of updates) {
       if (update.kind === 'list') this.#restart(update.revision, update.cause === 'reset');
       if (update.kind !== 'events') continue;
-      for (const { kv } of update.events) this.#note(byteStringToUtf8(kv.key), update.revision);
+      this.#note(
+        update.events.map(({ kv }) => byteStringToUtf8(kv.key)),
+        update.revision,
+      );
     }
   }
 
@@ -187,17 +190,29 @@ export class Changes {
     for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: isReset });
   }
 
-  #note(key: string, revision: number): void {
+  #note(keys: string[], revision: number): void {
     this.#reached = Math.max(this.#reached, revision);
-    this.#changes.push({ key, revision });
+    for (const key of keys) this.#changes.push({ key, revision });
     if (this.#changes.length > 2 * CHANGES_MAX) {
-      const dropped = this.#changes.splice(0, CHANGES_MAX);
+      const dropped = this.#changes.splice(0, this.#changes.length - CHANGES_MAX);
       this.#since = dropped.at(-1)!.revision;
     }
+    keys.sort();
     for (const waiting of this.#waiting) {
-      if (revision > waiting.index && covers(waiting, key)) waiting.wake({ revision, isKnown: true });
+      if (revision > waiting.index && coversAny(waiting, keys)) waiting.wake({ revision, isKnown: true });
     }
   }
+}
+
+/** A binary search, so that deleting a large tree does not compare every key with every query. */
+function coversAny(span: Span, sorted: readonly string[]): boolean {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! < span.key) low = middle + 1;
+    else high = middle;
+  }
+  return low < sorted.length && covers(span, sorted[low]!);
 }
 
 function covers({ key, isPrefix }: Span, changed: string): boolean {

@@ -1,7 +1,8 @@
 /** Reads and writes JSON with whole numbers of 64 bits, which JavaScript's own functions round. */
 import type { Context } from 'hono';
-import { consulJson } from '../views.ts';
 import type { Entry } from './entry.ts';
+
+export const JSON_HEADERS = { 'content-type': 'application/json' };
 
 /** A number with more digits than JavaScript keeps. */
 export class WholeNumber {
@@ -28,7 +29,7 @@ export function parseWhole(text: string): unknown {
   );
 }
 
-/** An entry in the form of Consul. {@link kvJson} writes its flags as a number. */
+/** An entry in the form of Consul. {@link kvText} writes its flags as a number. */
 export function entryView(name: string, { value, state, created, modified }: Entry, revision: number): object {
   return {
     LockIndex: state.lockIndex,
@@ -41,6 +42,10 @@ export function entryView(name: string, { value, state, created, modified }: Ent
   };
 }
 
+export function kvText(value: unknown, isPretty: boolean): string {
+  return `${JSON.stringify(value, null, isPretty ? 4 : 0).replace(FLAGS, '"Flags":$1$2')}\n`;
+}
+
 export function kvJson(context: Context, value: unknown, status: 200 | 409 = 200): Response {
-  return consulJson(context, value, status, (text) => text.replace(FLAGS, '"Flags":$1$2'));
+  return context.body(kvText(value, context.req.query('pretty') !== undefined), status, JSON_HEADERS);
 }

@@ -3,12 +3,33 @@ import { type Context, Hono } from 'hono';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { consulJson } from '../views.ts';
-import { entryView, kvJson } from './json.ts';
+import { entryView, JSON_HEADERS, kvText } from './json.ts';
 import type { Operation } from './operations.ts';
 import { answerError, checkRead, type KvParts, limitValues, SharedReads, setIndex, waited } from './parts.ts';
 import { checkLockSessions } from './session-access.ts';
 
 const UINT64_LIMIT = 2n ** 64n;
+/** A browser must not run a value as a page. */
+const RAW_HEADERS = {
+  'content-type': 'text/plain',
+  'x-content-type-options': 'nosniff',
+  'content-security-policy': 'sandbox',
+};
+
+interface Query {
+  readonly form: 'keys' | 'recurse' | 'raw' | 'entry';
+  readonly name: string;
+  readonly separator: string;
+  readonly isPretty: boolean;
+}
+
+interface Answer {
+  /** Undefined if nothing was found. */
+  readonly body: Uint8Array<ArrayBuffer> | undefined;
+  readonly revision: number;
+  /** The index of a single key. */
+  readonly modified?: number | undefined;
+}
 
 export function kvRoutes(parts: KvParts): Hono {
   const app = new Hono().basePath('/v1');
@@ -25,10 +46,11 @@ export function kvRoutes(parts: KvParts): Hono {
 }
 
 async function read(context: Context, parts: KvParts, shared: SharedReads): Promise<Response> {
-  const { root, store, changes, access, waits } = parts;
-  const { recurse, keys, raw, separator = '' } = context.req.query();
+  const { root, changes, access, waits } = parts;
+  const given = context.req.query();
+  const form = (['keys', 'recurse', 'raw'] as const).find((flag) => flag in given) ?? 'entry';
   const name = nameOf(context);
-  const isPrefix = recurse !== undefined || keys !== undefined;
+  const isPrefix = form === 'keys' || form === 'recurse';
   if (name === '' && !isPrefix) throw new Refusal(400, 'Missing key name');
   checkRead(context);
   const span = { key: root + name, isPrefix };
@@ -36,30 +58,28 @@ async function read(context: Context, parts: KvParts, shared: SharedReads): Prom
   const wait = await waited(context, span, changes, waits);
   // The permission may have been revoked during the wait.
   if (wait.changed !== undefined) await access.check(context, [{ span, writes: false }]);
-  if (keys !== undefined) {
-    const { names, revision } = await store.names(span.key);
-    setIndex(context, revision, wait.index);
+  const query: Query = { form, name, separator: given.separator ?? '', isPretty: 'pretty' in given };
+  const { body, revision, modified } = await shared.read(JSON.stringify(query), wait, () => answerOf(query, parts));
+  setIndex(context, modified ?? revision, modified === undefined ? wait.index : 0);
+  if (body === undefined) return context.body(null, 404);
+  return context.body(body, 200, form === 'raw' ? RAW_HEADERS : JSON_HEADERS);
+}
+
+async function answerOf({ form, name, separator, isPretty }: Query, { root, store }: KvParts): Promise<Answer> {
+  const encode = (value: unknown) => Buffer.from(kvText(value, isPretty));
+  if (form === 'keys') {
+    const { names, revision } = await store.names(root + name);
     const own = names.map((key) => key.slice(root.length));
-    const found = folded(own, name, separator);
-    return found.length === 0 && name !== '' ? context.body(null, 404) : consulJson(context, found);
+    return { revision, body: own.length === 0 && name !== '' ? undefined : encode(folded(own, name, separator)) };
   }
-  if (isPrefix) {
-    const { entries, revision } = await shared.read(span, wait, () => store.list(span.key));
-    setIndex(context, revision, wait.index);
-    if (entries.length === 0) return context.body(null, 404);
+  if (form === 'recurse') {
+    const { entries, revision } = await store.list(root + name);
     const views = entries.map(([key, entry]) => entryView(key.slice(root.length), entry, revision));
-    return kvJson(context, views);
+    return { revision, body: views.length === 0 ? undefined : encode(views) };
   }
-  const { entry, revision } = await shared.read(span, wait, () => store.read(span.key));
-  setIndex(context, entry?.modified ?? revision, entry === undefined ? wait.index : 0);
-  if (entry === undefined) return context.body(null, 404);
-  if (raw === undefined) return kvJson(context, [entryView(name, entry, revision)]);
-  return context.body(new Uint8Array(entry.value), 200, {
-    'content-type': 'text/plain',
-    // A browser must not run a value as a page.
-    'x-content-type-options': 'nosniff',
-    'content-security-policy': 'sandbox',
-  });
+  const { entry, revision } = await store.read(root + name);
+  const body = entry && (form === 'raw' ? new Uint8Array(entry.value) : encode([entryView(name, entry, revision)]));
+  return { revision, body, modified: entry?.modified };
 }
 
 async function write(context: Context, parts: KvParts): Promise<Response> {
@@ -95,7 +115,7 @@ async function change(context: Context, { store, access, sessions }: KvParts, op
   const span = { key: operation.key, isPrefix: operation.verb === 'delete-tree' };
   const caller = await access.check(context, [{ span, writes: true }]);
   await checkLockSessions(caller, [operation], sessions);
-  const { failures } = await store.run([operation]);
+  const { failures } = await store.run([operation], caller?.attribution);
   const error = failures.find(({ isError }) => isError);
   if (error !== undefined) throw new Refusal(500, error.text);
   return failures.length === 0;

@@ -5,6 +5,7 @@ import type { Readers } from '../../../client/mirror/report.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import type { Callers } from '../access/callers.ts';
+import type { LocalChecks } from '../agent/local-checks.ts';
 import type { Waits } from '../waits.ts';
 import { Changes } from './changes.ts';
 import { damageReporter } from './damaged.ts';
@@ -26,6 +27,8 @@ export interface KvOptions {
   readonly callers: Callers;
   /** Whether requests without a token can write. */
   readonly anyoneWrites: boolean;
+  /** Without them, sessions can depend only on `serfHealth`. */
+  readonly checks?: LocalChecks | undefined;
 }
 
 export interface OpenedKv {
@@ -34,12 +37,13 @@ export interface OpenedKv {
   close(): Promise<void>;
 }
 
-export function openKv(client: Client, { prefix, node, log, waits, callers, anyoneWrites }: KvOptions): OpenedKv {
+export function openKv(client: Client, options: KvOptions): OpenedKv {
+  const { prefix, node, log, waits, callers, anyoneWrites, checks } = options;
   const root = `${normalizePrefix(prefix)}/`;
   const onDamaged = damageReporter(log);
   const store = new KvStore(client, onDamaged);
   const access = new KvAccess(callers, anyoneWrites);
-  const sessions = new Sessions(client, store, { node, log, onDamaged });
+  const sessions = new Sessions(client, store, { node, log, onDamaged, checks });
   const changes = new Changes(client, root, 'consul-kv', log);
   const sessionChanges = new Changes(client, SESSIONS_ROOT, 'consul-sessions', log);
   const parts = { root, store, sessions, access, waits, changes, sessionChanges };

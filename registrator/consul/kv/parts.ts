@@ -51,13 +51,13 @@ export async function waited(context: Context, span: Span, changes: Changes, wai
   return { index: changed === undefined ? index : 0, changed };
 }
 
-/** Requests that wait for the same change share one read of the store. */
+/** Identical queries that the same change has woken share one read. */
 export class SharedReads {
   readonly #running = new Map<string, Promise<unknown>>();
 
-  read<T>(span: Span, { changed }: Waited, read: () => Promise<T>): Promise<T> {
+  read<T>(query: string, { changed }: Waited, read: () => Promise<T>): Promise<T> {
     if (changed === undefined) return read();
-    const name = `${changed} ${span.isPrefix} ${span.key}`;
+    const name = `${changed} ${query}`;
     const running = this.#running.get(name) ?? read().finally(() => this.#running.delete(name));
     this.#running.set(name, running);
     return running as Promise<T>;

@@ -4,7 +4,7 @@ import { limitBodies, readJson } from '../../api/body.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { consulJson } from '../views.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
-import { answerError, checkRead, type KvParts, setIndex, waited } from './parts.ts';
+import { answerError, checkRead, type KvParts, SharedReads, setIndex, waited } from './parts.ts';
 import type { Span } from './requests.ts';
 import { type Session, sessionView } from './session.ts';
 import { checkSession, visibleSessions } from './session-access.ts';
@@ -15,6 +15,7 @@ const CHANGES = ['/session/create', '/session/renew/*', '/session/destroy/*'];
 
 export function sessionRoutes({ sessions, sessionChanges, access, waits }: KvParts): Hono {
   const app = new Hono().basePath('/v1');
+  const shared = new SharedReads();
   app.onError(answerError);
   app.use('/session/*', limitBodies);
   app.on(['POST', 'PUT', 'DELETE'], READS, (context) => refuseMethod(context, 'GET'));
@@ -26,30 +27,32 @@ export function sessionRoutes({ sessions, sessionChanges, access, waits }: KvPar
   const answer = async (context: Context, select: (session: Session) => boolean): Promise<Response> => {
     checkRead(context);
     const caller = await access.check(context, []);
-    const { index } = await waited(context, ALL, sessionChanges, waits);
-    const { sessions: all, revision } = await sessions.list();
+    const wait = await waited(context, ALL, sessionChanges, waits);
+    const { sessions: all, revision } = await shared.read('', wait, () => sessions.list());
     const visible = await visibleSessions(caller, all.filter(select));
-    setIndex(context, revision, index);
+    setIndex(context, revision, wait.index);
     return consulJson(context, visible.map(sessionView));
   };
 
   app.get('/session/list', (context) => answer(context, () => true));
-  app.get('/session/node/:node', (context) => answer(context, ({ node }) => node === context.req.param('node')));
+  app.get('/session/node/:node', (context) =>
+    answer(context, ({ node }) => node.toLowerCase() === context.req.param('node').toLowerCase()),
+  );
   app.get('/session/info/:id', async (context) => {
     const id = idOf(context);
     checkRead(context);
     const caller = await access.check(context, []);
     const span = { key: sessionKey(id), isPrefix: false };
-    const { index } = await waited(context, span, sessionChanges, waits);
-    const { session, revision } = await sessions.get(id);
+    const wait = await waited(context, span, sessionChanges, waits);
+    const { session, revision } = await shared.read(id, wait, () => sessions.get(id));
     if (session !== undefined) await checkSession(caller, session, sessions, 'read');
-    setIndex(context, revision, index);
+    setIndex(context, revision, wait.index);
     return consulJson(context, session === undefined ? [] : [sessionView(session)]);
   });
   app.put('/session/create', async (context) => {
     const caller = await access.checkWriter(context);
     const hasBody = (await context.req.text()).trim() !== '';
-    return consulJson(context, { ID: await sessions.create(hasBody ? await readJson(context) : {}, caller?.id ?? '') });
+    return consulJson(context, { ID: await sessions.create(hasBody ? await readJson(context) : {}, caller) });
   });
   app.put('/session/renew/:id', async (context) => {
     const caller = await access.checkWriter(context);
@@ -65,7 +68,7 @@ export function sessionRoutes({ sessions, sessionChanges, access, waits }: KvPar
     const { session } = await sessions.get(idOf(context));
     if (session !== undefined) {
       await checkSession(caller, session, sessions, 'write');
-      await sessions.destroy(session);
+      await sessions.destroy(session, caller?.attribution);
     }
     return consulJson(context, true);
   });

@@ -15,8 +15,18 @@ const LOCK_DELAY_NS = 15e9;
 const LOCK_DELAY_NS_MAX = LOCK_DELAY_SECONDS_MAX * 1e9;
 /** Consul takes a lower number for seconds. */
 const NANOSECONDS_MIN = 1_000;
-/** The check of the node, on which sessions depend. */
+/** The agent's own liveness, on which sessions depend by default. */
 const NODE_CHECK = 'serfHealth';
+/** Limit on each list of checks. */
+const CHECKS_MAX = 64;
+
+const checkIds = z.array(z.string()).max(CHECKS_MAX).nullish();
+const serviceCheck = z.preprocess(plainFields, z.object({ id: z.string() }));
+const requestedChecks = z.object({
+  checks: checkIds,
+  nodechecks: checkIds,
+  servicechecks: z.array(serviceCheck).max(CHECKS_MAX).nullish(),
+});
 
 const stored = z.object({
   id: z.string(),
@@ -26,7 +36,13 @@ const stored = z.object({
   behavior: z.enum(['release', 'delete']),
   /** A Go duration; empty if the session lives as long as its agent. */
   ttl: z.string().refine((ttl) => ttl === '' || parseGoDuration(ttl) !== undefined),
+  /** A zero TTL as the client wrote it. Agents of 0.2.0 renew a session only if `ttl` is empty. */
+  zeroTtl: z.string().optional(),
+  /** `NodeChecks`. */
   checks: z.array(z.string()),
+  serviceChecks: z.array(z.string()).optional(),
+  /** `Checks`, which Consul 1.7 split into the two lists above. */
+  legacyChecks: z.array(z.string()).optional(),
   /** The caller that created the session; empty if it was anonymous. Agents of 0.2.0 do not record it. */
   owner: z.string().optional(),
 });
@@ -63,18 +79,17 @@ export function sessionOf(body: unknown, id: string, node: string): NewSession {
   if (behavior !== 'release' && behavior !== 'delete') {
     throw new Refusal(500, `Invalid Behavior setting '${behavior}'`);
   }
-  if (![node, ''].includes(text('node'))) throw new Refusal(500, 'Missing node registration');
-  const checks = checksOf(fields.checks ?? fields.nodechecks);
-  const ttl = text('ttl');
-  if (ttl !== '') checkTtl(ttl);
+  if (![node.toLowerCase(), ''].includes(text('node').toLowerCase())) {
+    throw new Refusal(500, 'Missing node registration');
+  }
   return {
     id,
     name: text('name'),
     node,
     lockDelayNs: capLockDelay(lockDelayNs(fields.lockdelay)),
     behavior,
-    ttl,
-    checks,
+    ...ttlOf(text('ttl')),
+    ...checksOf(fields),
   };
 }
 
@@ -83,25 +98,34 @@ export function ttlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
   return ttl === '' ? undefined : parseGoDuration(ttl);
 }
 
-export function sessionView({ id, name, node, lockDelayNs, behavior, ttl, checks, created }: Session): object {
+/** The checks that the session's agent must watch. */
+export function localCheckIds({ checks, serviceChecks = [], legacyChecks = [] }: NewSession): string[] {
+  return [...legacyChecks, ...checks, ...serviceChecks].filter((id) => id !== NODE_CHECK);
+}
+
+export function sessionView(session: Session): object {
+  const { id, name, node, lockDelayNs, behavior, ttl, zeroTtl, checks, serviceChecks, legacyChecks, created } = session;
   return {
     ID: id,
     Name: name,
     Node: node,
     LockDelay: lockDelayNs,
     Behavior: behavior,
-    TTL: ttl,
+    TTL: zeroTtl ?? ttl,
     NodeChecks: checks,
-    ServiceChecks: null,
+    ServiceChecks: serviceChecks?.map((check) => ({ ID: check, Namespace: '' })) ?? null,
+    Checks: legacyChecks,
     CreateIndex: created,
     ModifyIndex: created,
   };
 }
 
-function checkTtl(ttl: string): void {
+function ttlOf(ttl: string): Pick<NewSession, 'ttl' | 'zeroTtl'> {
+  if (ttl === '') return { ttl };
   const ms = parseGoDuration(ttl);
   if (ms === undefined) throw new Refusal(500, `Session TTL '${ttl}' invalid: time: invalid duration ${ttl}`);
-  if (ms >= TTL_MS_MIN && ms <= TTL_MS_MAX) return;
+  if (ms === 0) return { ttl: '', zeroTtl: ttl };
+  if (ms >= TTL_MS_MIN && ms <= TTL_MS_MAX) return { ttl };
   throw new Refusal(500, `Invalid Session TTL '${ms * NS_PER_MS}', must be between [10s=24h0m0s]`);
 }
 
@@ -118,10 +142,16 @@ function lockDelayNs(given: unknown): number {
   return ms * NS_PER_MS;
 }
 
-function checksOf(given: unknown): string[] {
-  if (given === undefined || given === null) return [NODE_CHECK];
-  if (!Array.isArray(given)) throw new Refusal(400, 'Request decode failed: checks: expected a list');
-  const other = given.find((check) => check !== NODE_CHECK);
-  if (other !== undefined) throw new Refusal(500, `Missing check '${String(other)}' registration`);
-  return given.map(String);
+function checksOf(fields: object): Pick<NewSession, 'checks' | 'serviceChecks' | 'legacyChecks'> {
+  const { data, error } = requestedChecks.safeParse(fields);
+  if (error !== undefined) {
+    const { path, message } = error.issues[0]!;
+    throw new Refusal(400, `Request decode failed: ${path.join('.')}: ${message}`);
+  }
+  const { checks, nodechecks, servicechecks } = data;
+  return {
+    checks: nodechecks ?? (checks?.length === 0 ? [] : [NODE_CHECK]),
+    serviceChecks: servicechecks?.map(({ id }) => id),
+    legacyChecks: checks?.some((id) => id !== NODE_CHECK) ? checks : undefined,
+  };
 }

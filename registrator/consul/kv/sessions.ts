@@ -1,8 +1,6 @@
-/**
- * The sessions of Consul's API: keys on leases of twice their TTL, as Consul has it. Sessions without a TTL live as long
- * as the agent that made them, which renews their leases; a restarted agent finds them again.
- */
+/** The sessions of Consul's API: keys on leases of twice their TTL, which is when Consul expires them. */
 import { randomUUID } from 'node:crypto';
+import type { DelegatedCall } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
 import { keyBytes, prefixRange } from '../../../client/key.ts';
 import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
@@ -14,14 +12,16 @@ import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { sleep } from '../../../lib/host/wait.ts';
+import type { Caller } from '../access/caller.ts';
+import type { LocalChecks } from '../agent/local-checks.ts';
 import type { OnDamaged } from './damaged.ts';
 import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
+import { type LeasedSession, LocalSessions } from './local-sessions.ts';
 import { readSession, type Session, sessionOf, ttlMs } from './session.ts';
 import type { KvStore } from './store.ts';
 
 /** The lease of a session without a TTL. A restarted agent has this long to renew it. */
 const OWN_TTL_SECONDS = 60;
-const RENEWAL_MS = 15_000;
 /** How long other agents leave the end of a lock to the one that made its session, in milliseconds, and up to twice that. */
 const OTHERS_MS = 500;
 /** Delay after the store has refused the agent, in milliseconds. */
@@ -31,6 +31,7 @@ interface SessionsOptions {
   readonly node: string;
   readonly log: Logger;
   readonly onDamaged: OnDamaged;
+  readonly checks?: LocalChecks | undefined;
 }
 
 export class Sessions {
@@ -41,18 +42,28 @@ export class Sessions {
   readonly #onDamaged: OnDamaged;
   readonly #tracker: FreshnessTracker;
   readonly #stop = new AbortController();
-  /** The leases of this agent's sessions without a TTL. */
-  readonly #own = new Set<bigint>();
+  readonly #local: LocalSessions;
   readonly #running: Promise<unknown>;
 
-  constructor(client: Client, store: KvStore, { node, log, onDamaged }: SessionsOptions) {
+  constructor(client: Client, store: KvStore, { node, log, onDamaged, checks }: SessionsOptions) {
     this.#client = client;
     this.#store = store;
     this.#node = node;
     this.#log = log;
     this.#onDamaged = onDamaged;
     this.#tracker = trackFreshness('consul-locks', log);
-    this.#running = Promise.all([this.#renew(), this.#watchLocks()]);
+    this.#local = new LocalSessions({
+      client,
+      checks,
+      onDamaged,
+      signal: this.#stop.signal,
+      load: async () => (await this.list()).sessions.filter((session) => session.node === node),
+      destroy: async (session, reason) => {
+        await this.destroy(session);
+        log.info({ session: session.id, reason }, 'invalidated a Consul session');
+      },
+    });
+    this.#running = Promise.all([this.#local.stopped, this.#watchLocks()]);
   }
 
   /** Of the watch on the locks; undefined without the permission to read them. */
@@ -66,15 +77,16 @@ export class Sessions {
     await this.#running;
   }
 
-  async create(body: unknown, owner: string): Promise<string> {
-    const session = { ...sessionOf(body, randomUUID(), this.#node), owner };
+  async create(body: unknown, caller: Caller | undefined): Promise<string> {
+    const session = { ...sessionOf(body, randomUUID(), this.#node), owner: caller?.id ?? '' };
+    await this.#local.admit(session);
     const ms = ttlMs(session);
     const seconds = ms === undefined ? OWN_TTL_SECONDS : Math.ceil((2 * ms) / 1_000);
-    const { ID: lease } = await this.#client.leaseGrant(seconds);
+    const { ID: lease } = await this.#client.leaseGrant(seconds, caller?.attribution);
     const key = sessionKey(session.id);
     const success = [put(key, Buffer.from(JSON.stringify(session)), lease)];
-    await this.#client.txn({ compare: [absent(key)], success });
-    if (ms === undefined) this.#own.add(lease);
+    await this.#client.txn({ compare: [absent(key)], success }, caller?.attribution);
+    this.#local.add({ ...session, lease });
     return session.id;
   }
 
@@ -89,25 +101,26 @@ export class Sessions {
   }
 
   /** Returns the keys whose locks the session holds. */
-  async lockedKeys({ lease }: Session): Promise<string[]> {
+  async lockedKeys({ lease }: LeasedSession): Promise<string[]> {
     const { keys } = await this.#client.leaseTimeToLive(lease, { keys: true });
     return keysOfLocks(keys);
   }
 
   /** Returns false if the session has ended. */
   async renew(session: Session): Promise<boolean> {
+    if (this.#local.isInvalid(session.id)) return false;
     const { TTL: left } = await this.#client.leaseKeepAliveOnce(session.lease);
     return left > 0n;
   }
 
-  async destroy(session: Session): Promise<void> {
+  async destroy(session: LeasedSession, options?: DelegatedCall): Promise<void> {
     const keys = await this.lockedKeys(session);
     try {
-      await this.#client.leaseRevoke(session.lease);
+      await this.#client.leaseRevoke(session.lease, options);
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
     }
-    this.#own.delete(session.lease);
+    this.#local.delete(session.id);
     // The client may look at the locks right after the response.
     await this.#endLocks(keys);
   }
@@ -144,38 +157,6 @@ export class Sessions {
     const held = kvs.filter((pair) => readState(pair, this.#onDamaged).held !== undefined);
     const keys = held.map(({ key }) => byteStringToUtf8(key).slice(STATES_ROOT.length));
     await this.#endLocks(keys.filter((key) => !locked.has(key)));
-  }
-
-  async #renew(): Promise<void> {
-    const { signal } = this.#stop;
-    let isKnown = false;
-    while (!signal.aborted) {
-      try {
-        if (!isKnown) {
-          for (const { node, ttl, lease } of (await this.list()).sessions) {
-            if (node === this.#node && ttl === '') this.#own.add(lease);
-          }
-          isKnown = true;
-        }
-        for (const lease of this.#own) {
-          await this.#renewOwn(lease);
-        }
-      } catch (error) {
-        if (!(error instanceof RosterError)) throw error;
-      }
-      await sleep(RENEWAL_MS, signal);
-    }
-  }
-
-  async #renewOwn(lease: bigint): Promise<void> {
-    try {
-      const { TTL: left } = await this.#client.leaseKeepAliveOnce(lease, { signal: this.#stop.signal });
-      if (left <= 0n) this.#own.delete(lease);
-    } catch (error) {
-      // For example, the lease has a key outside the agent's permissions. The other sessions must stay alive.
-      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
-      this.#onDamaged({ key: SESSIONS_ROOT }, `cannot renew lease ${lease.toString(16)}: ${error.message}`);
-    }
   }
 
   /** Ends the locks of ended sessions, so that those who wait for a lock wake. */

@@ -1,4 +1,5 @@
 /** Consul's KV store over the keys of an etcd v3 store: transactions, and the end of locks whose session has ended. */
+import type { DelegatedCall } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
 import { absent, del, get, pairAt, put, unchanged } from '../../../client/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -33,8 +34,8 @@ export class KvStore {
     this.#onDamaged = onDamaged;
   }
 
-  /** Runs all operations or none. `reason` is kept with the change. */
-  async run(operations: readonly Operation[], reason?: string): Promise<Outcome> {
+  /** Runs all operations or none. `options` apply to the write. */
+  async run(operations: readonly Operation[], options?: DelegatedCall): Promise<Outcome> {
     const backoff = new Backoff(1, 100);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await sleep(backoff.next());
@@ -52,7 +53,7 @@ export class KvStore {
       const success = packed(writes, compare.length);
       if (success === undefined) throw tooMany();
       try {
-        const { succeeded, header } = await this.#client.txn({ compare: [...compare], success }, { reason });
+        const { succeeded, header } = await this.#client.txn({ compare: [...compare], success }, options);
         if (succeeded) return { results, failures, revision: header!.revision };
       } catch (error) {
         // A session has ended since the keys were read.

@@ -24,8 +24,9 @@ export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
       span: { key, isPrefix: verb.endsWith('-tree') },
       writes: isWrite(verb),
     }));
-    await checkLockSessions(await access.check(context, accesses), operations, sessions);
-    const { results, failures, revision } = await store.run(operations);
+    const caller = await access.check(context, accesses);
+    await checkLockSessions(caller, operations, sessions);
+    const { results, failures, revision } = await store.run(operations, caller?.attribution);
     const onlyReads = accesses.every(({ writes }) => !writes);
     const views = results.map(({ key, entry, withValue }) => {
       const view = entryView(key.slice(root.length), entry, revision);

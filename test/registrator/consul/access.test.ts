@@ -1,6 +1,11 @@
 import { spawnSync } from 'node:child_process';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { authorsOf } from '../../../client/history/authors.ts';
 import { Client } from '../../../client/index.ts';
+import { put } from '../../../client/txn.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { identityOf } from '../../../registrator/consul/access/token.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
@@ -14,6 +19,7 @@ import { startRelay } from '../store.ts';
 type Agent = Awaited<ReturnType<typeof startApiAgent>>;
 type Request = readonly [method: string, path: string, body?: unknown];
 
+let folder: string;
 let store: RunningRoster;
 let root: Client;
 let agent: Agent;
@@ -32,7 +38,8 @@ const ask = (token: string, [method, path, body]: Request, at = agent) =>
 const status = async (token: string, request: Request, at = agent) => (await ask(token, request, at)).status;
 
 beforeAll(async () => {
-  store = await startRoster();
+  folder = await mkdtemp(join(tmpdir(), 'roster-access-'));
+  store = await startRoster(['--audit-log', join(folder, 'audit.log')]);
   const commands = ['user add root:pw', 'user grant-role root root', 'user add guest:pw', 'role add web'];
   for (const user of ['ann', 'bob', 'eve']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
   for (const prefix of ['/config/web/', '/catalog/web/'])
@@ -50,6 +57,43 @@ afterAll(async () => {
   await agent?.stop();
   root?.close();
   await store?.stop();
+  await rm(folder, { recursive: true });
+});
+
+describe('the author of a write', () => {
+  const authorAt = async (prefix: string) => (await authorsOf(root, (await root.getPrefix(prefix)).kvs, {}))[0];
+  const audited = async () =>
+    (await readFile(join(folder, 'audit.log'), 'utf8'))
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line));
+
+  it('is the user of the token, in the history and the audit log', async () => {
+    const { ID: id } = JSON.parse((await ask('bob:pw', ['PUT', '/v1/session/create'])).text);
+    expect(await authorAt(`/_roster/consul/sessions/${id}`)).toMatchObject({ name: 'bob', kind: 'user' });
+    const writes: Record<string, Request> = {
+      '/config/web/by/flags': ['PUT', '/v1/kv/web/by/flags?flags=7', 'x'],
+      '/config/web/by/lock': ['PUT', `/v1/kv/web/by/lock?acquire=${id}`, 'x'],
+      '/config/web/by/txn': ['PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'web/by/txn' } }]],
+    };
+    const expectAudited = (fields: object) =>
+      expect.poll(audited).toContainEqual(expect.objectContaining({ user: 'bob', via: 'root', ...fields }));
+    for (const [key, request] of Object.entries(writes)) {
+      expect(await status('bob:pw', request)).toBe(200);
+      expect(await authorAt(key)).toMatchObject({ name: 'bob', kind: 'user' });
+      await expectAudited({ keys: expect.arrayContaining([expect.stringContaining(key)]) });
+    }
+    await ask('bob:pw', ['PUT', `/v1/session/destroy/${id}`]);
+    await expectAudited({ rpc: 'etcdserverpb.Lease/LeaseRevoke' });
+  });
+
+  it('needs a valid token, which grants no permissions', async () => {
+    const write = { success: [put('/forged', undefined)] };
+    await expect(root.txn(write, { authorToken: 'bob' })).rejects.toThrow('not a valid token');
+    const guest = new Client({ endpoints: [store.endpoint], user: 'guest', password: 'pw' });
+    onTestFinished(() => guest.close());
+    await expect(guest.txn(write, { authorToken: root.token })).rejects.toThrow('permission denied');
+  });
 });
 
 describe('services', () => {
