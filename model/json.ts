@@ -26,7 +26,7 @@ export const isOneOf = <T>(value: unknown, choices: readonly T[]): value is T =>
 export const isIntegerUpTo = (value: unknown, max: number): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= max;
 
-export const isOptionalString = (value: unknown): boolean => value === undefined || isString(value);
+export const isOptionalString = (value: unknown): value is string | undefined => value === undefined || isString(value);
 
 export const isStringList = (value: unknown): boolean => Array.isArray(value) && value.every(isString);
 

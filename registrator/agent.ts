@@ -28,6 +28,7 @@ import { anyAddress, guardedResolver } from './health/forbidden.ts';
 import { Heartbeats } from './health/heartbeats.ts';
 import { HealthMonitor } from './health/monitor.ts';
 import { WithdrawalGuard } from './health/withdrawal-guard.ts';
+import { LocalNode } from './local-node.ts';
 import { NameWarnings } from './metadata/name-warnings.ts';
 import type { SuffixPolicy } from './metadata/naming.ts';
 import { Reports } from './reports.ts';
@@ -65,6 +66,9 @@ export type StopPolicy =
 export interface AgentOptions {
   /** First part of every default id. Hosts that share a store need different names. */
   hostname: string;
+  nodeMeta?: Readonly<Record<string, string>>;
+  /** List the node under the service `consul`. */
+  isConsulServer?: boolean;
   /** The layouts in which services are written; default: `address`. */
   layouts?: readonly Layout[];
   /** Seconds after which the services of a dead agent expire. */
@@ -139,6 +143,7 @@ export interface RunningAgent {
   readonly ready: Promise<void>;
   /** Returns the services that should be registered now, by `<name>/<id>`. */
   services(): ReadonlyMap<string, Service>;
+  readonly node: LocalNode;
   readonly writes: WriteStatus;
   /** Records a heartbeat for checks with a `ttl`; `failure` is the reason if the service is not healthy. */
   heartbeat(service: string, failure?: string): void;
@@ -212,8 +217,12 @@ export async function startAgent(
   );
   let counts: Record<string, number> | undefined;
   parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
+  const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
+  const node = new LocalNode(options.hostname, fixed, () => ownAddress(options));
+  node.setChecks(state.hostChecks);
   onChange = () => {
     counts = undefined;
+    node.setChecks(state.hostChecks);
     reconciler.trigger();
   };
   let onOverridden = (): void => {};
@@ -233,6 +242,7 @@ export async function startAgent(
       return reconciler.written();
     }),
     services: () => state.services(),
+    node,
     get writes() {
       return reconciler.status;
     },

@@ -87,6 +87,10 @@ export class DesiredState {
     this.#maintained = new Map(reasons);
   }
 
+  get hostChecks(): readonly HostCheck[] {
+    return this.#host.checks;
+  }
+
   /** Sets the checks of the host, which count for all services, also for those that come later. */
   checkHost(checks: readonly HostCheck[]): void {
     const host = new HostState(checks);

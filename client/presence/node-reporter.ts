@@ -31,7 +31,7 @@ import { hasCode, type WantedPairs } from './lease-writer.ts';
 
 /** Limit on the processes with one name on one node. */
 export const NAMESAKES_MAX = 100;
-/** Also the minimum time between two changes of the record. */
+/** Also the minimum time between two changes of the record, except for its details. */
 const POLL_MS = 1_000;
 const RENEWAL_MS = NODE_RECORD_RENEWAL_SECONDS * 750;
 const DENIED_RETRY_MS = 60_000;
@@ -54,6 +54,7 @@ export interface ReportSources {
   readonly services?: () => NodeRecord['services'];
   readonly uses?: () => NodeRecord['uses'];
   readonly holds?: () => NodeRecord['holds'];
+  readonly details?: () => NodeRecord['details'];
   readonly readers?: () => Readers;
 }
 
@@ -96,6 +97,11 @@ export class NodeReporter extends KeptKeys {
     this.#timers = [setInterval(() => this.#poll(), POLL_MS), setInterval(() => this.#renew(), RENEWAL_MS)];
     for (const timer of this.#timers) timer.unref();
     this.#poll();
+  }
+
+  /** Writes a change without waiting for the next poll. */
+  refresh(): void {
+    if (this.#timers?.length) this.#poll();
   }
 
   /** Removes both keys. With `isRestart`, they stay, and the node becomes unreachable unless a successor starts in time. */
@@ -173,6 +179,7 @@ export class NodeReporter extends KeptKeys {
       uses: uses(),
       stale: isLasting ? stale : [],
       holds: holds(),
+      details: this.#sources.details?.(),
     });
     if (value === this.#value && !hasBecomeStale) return;
     this.#value = value;

@@ -4,10 +4,13 @@
  */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isRecordOf, isString, isStringList } from '../json.ts';
+import { type NodeDetails, readNodeDetails } from './node-details.ts';
 
 /** Followed by `<node>/<process>` for the record, and by `<node>/<process>/alive` for the liveness key. */
 export const NODES_PREFIX = '/_roster/nodes/';
 const ALIVE = 'alive';
+/** Follows `<node>/` for a node without an agent. It has no lease, and is not the key of a process. */
+const EXTERNAL = 'consul/external';
 
 export const NODE_RECORD_TTL_SECONDS = 3 * 86_400;
 /** A running process renews the lease of its record at least this often, so the remaining TTL dates its disappearance. */
@@ -47,6 +50,8 @@ export interface NodeRecord {
   readonly uses: readonly string[];
   readonly stale: readonly ReportedStaleness[];
   readonly holds: readonly ReportedHold[];
+  /** Agents, except for `exec`. */
+  readonly details?: NodeDetails | undefined;
 }
 
 export interface NodeKey {
@@ -72,8 +77,25 @@ export function readNodeKey(key: string): NodeKey | undefined {
   }
 }
 
+export const formatExternalNodeKey = (node: string): string => `${formatNodePrefix(node)}${EXTERNAL}`;
+
+/** Returns the name of the node. */
+export function readExternalNodeKey(key: string): string | undefined {
+  const node = readNodeKey(key.slice(0, key.lastIndexOf('/')))?.node;
+  return node !== undefined && key === formatExternalNodeKey(node) ? node : undefined;
+}
+
 /** Sorts and limits the entries, so that an unchanged process causes no write. */
-export function writeNodeRecord({ role, version, instances, services, uses, stale, holds }: NodeRecord): string {
+export function writeNodeRecord({
+  role,
+  version,
+  instances,
+  services,
+  uses,
+  stale,
+  holds,
+  details,
+}: NodeRecord): string {
   const limit = <T>(items: readonly T[]): T[] => items.slice(0, NODE_RECORD_ENTRIES_MAX);
   const names = limit(Object.keys(services).sort());
   return JSON.stringify({
@@ -84,6 +106,7 @@ export function writeNodeRecord({ role, version, instances, services, uses, stal
     uses: uses.length > NODE_RECORD_ENTRIES_MAX ? [EVERY_SERVICE] : [...uses].sort(),
     stale,
     holds: limit(holds).map((hold) => ({ ...hold, instances: limit(hold.instances) })),
+    details,
   });
 }
 
@@ -99,6 +122,7 @@ export function readNodeRecord(text: string): NodeRecord | InvalidRecord {
   if (!isStringList(uses)) return rejectField('uses', 'a list of strings');
   if (!Array.isArray(stale) || !stale.every(isStaleness)) return rejectField('stale', 'a list of stale readers');
   if (!Array.isArray(holds) || !holds.every(isHold)) return rejectField('holds', 'a list of holds');
+  const details = readNodeDetails(fields.details);
   return {
     role,
     version,
@@ -107,6 +131,7 @@ export function readNodeRecord(text: string): NodeRecord | InvalidRecord {
     uses: uses as string[],
     stale,
     holds,
+    ...(details && { details }),
   };
 }
 

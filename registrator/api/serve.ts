@@ -5,6 +5,7 @@ import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
+import { DEFAULT_DATACENTER, provideDatacenter } from '../consul/datacenter.ts';
 import { consulRoutes } from '../consul/routes.ts';
 import { unavailableRoutes } from '../consul/unavailable.ts';
 import { WAITING_MAX, type Waits } from '../consul/waits.ts';
@@ -28,6 +29,7 @@ export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   readonly waits: Waits;
   /** Checks permissions before any route runs. */
   readonly guard: Hono;
+  readonly datacenter?: string | undefined;
   readonly readers?: () => Readers;
   readonly hasLeader: () => Promise<boolean>;
 }
@@ -38,13 +40,14 @@ export function serveApi(
   sources: ApiSources,
   address: ListenAddress,
   more: Hono,
-  { waits, guard, hasLeader, readers, ...options }: ApiOptions,
+  { waits, guard, hasLeader, readers, datacenter = DEFAULT_DATACENTER, ...options }: ApiOptions,
 ): Promise<Listener> {
   const app = new Hono();
   app.onError((error, context) => {
     if (error instanceof Refusal) return context.text(`${error.message}\n`, error.status);
     throw error;
   });
+  app.use(provideDatacenter(datacenter));
   app.use(limitMostBodies);
   app.route('/', guard);
   app.route('/', serviceRoutes(agent, sources.registrations));

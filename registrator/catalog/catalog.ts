@@ -18,6 +18,7 @@ import type { InstanceFilter, InstanceList } from '../../model/holds/instance-li
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { addressHex } from '../dns/address-hex.ts';
 import { dnsLabel, type Layout } from '../write/layouts.ts';
+import { SetIndex } from './set-index.ts';
 
 export type Listed = CatalogInstance;
 
@@ -38,13 +39,13 @@ export class Catalog {
   readonly root: string;
   readonly #roots: readonly CatalogRoot[];
   readonly #log: Logger;
-  readonly #tracker: FreshnessTracker;
+  readonly tracker: FreshnessTracker;
   readonly #reader: CatalogReader;
   readonly #stop = new AbortController();
   /** By the name as a {@link dnsLabel}. */
-  readonly #byLabel = new Map<string, Set<InstanceList>>();
+  readonly #byLabel = new SetIndex<InstanceList>();
   /** By address as {@link addressHex}. */
-  readonly #byAddress = new Map<string, Set<Listed>>();
+  readonly #byAddress = new SetIndex<Listed>();
   readonly #skipped = new SkippedKeys((skipped) => this.#log.warn(skipped, 'invalid service record skipped'));
   /** By root, once it has been listed or denied. */
   readonly #revisions = new Map<string, number>();
@@ -65,10 +66,10 @@ export class Catalog {
     this.#roots = typeof roots === 'string' ? [{ root: roots }] : roots;
     this.root = this.#roots.find(({ isImplicit }) => !isImplicit)!.root;
     this.#log = log;
-    this.#tracker = trackFreshness('catalog', log);
+    this.tracker = trackFreshness('catalog', log);
     this.#reader = new CatalogReader(hold, {
       client,
-      tracker: this.#tracker,
+      tracker: this.tracker,
       log,
       mergesLayouts: true,
       guardMs: Math.min(GUARD_MS, hold.maxMs ?? GUARD_MS),
@@ -78,7 +79,7 @@ export class Catalog {
 
   /** Undefined before {@link start}. */
   get freshness(): Freshness | undefined {
-    return this.#running && this.#tracker.freshness;
+    return this.#running && this.tracker.freshness;
   }
 
   get holds(): HoldStatus[] {
@@ -138,7 +139,7 @@ export class Catalog {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    this.#tracker.close();
+    this.tracker.close();
     for (const end of this.#waiting) end();
     await Promise.all([this.#reader.close(), this.#running]);
   }
@@ -160,11 +161,16 @@ export class Catalog {
 
   /** Returns the services at this address, which is given as {@link addressHex}. */
   at(hex: string): Iterable<Listed> {
-    return this.#byAddress.get(hex) ?? [];
+    return this.#byAddress.get(hex);
+  }
+
+  /** Whether a process keeps the instance registered, or did until it expired. */
+  isLeased({ name, id }: Listed): boolean {
+    return this.#reader.state.lists(name).some((list) => (list.instances.get(id)?.record.lease ?? '0') !== '0');
   }
 
   #listsNamed(name: string): InstanceList[] {
-    return [...(this.#byLabel.get(dnsLabel(name)) ?? [])];
+    return [...this.#byLabel.get(dnsLabel(name))];
   }
 
   async #run(): Promise<void> {
@@ -176,7 +182,7 @@ export class Catalog {
     await this.after(0, SAVED_DELAY_MS, this.#stop.signal);
     if (this.#revision > 0 || this.#stop.signal.aborted) return;
     this.#log.warn(
-      { confirmedAt: this.#tracker.freshness.confirmedAt },
+      { confirmedAt: this.tracker.freshness.confirmedAt },
       'serving the saved catalog until the store responds',
     );
     this.#advance(revision);
@@ -190,7 +196,7 @@ export class Catalog {
     };
     const options: TailOptions = {
       signal: this.#stop.signal,
-      tracker: this.#tracker,
+      tracker: this.tracker,
       source: root,
       ...(isImplicit && { onDenied }),
     };
@@ -215,22 +221,15 @@ export class Catalog {
   }
 
   #publish(settled: Settled): void {
-    for (const list of settled.lists) (list.instances.size > 0 ? put : take)(this.#byLabel, dnsLabel(list.name), list);
+    for (const list of settled.lists) {
+      if (list.instances.size > 0) this.#byLabel.add(dnsLabel(list.name), list);
+      else this.#byLabel.delete(dnsLabel(list.name), list);
+    }
     for (const [before, after] of settled.changes) {
-      if (before !== undefined) take(this.#byAddress, addressHex(before.ip), before);
-      if (after !== undefined) put(this.#byAddress, addressHex(after.ip), after);
+      if (before !== undefined) this.#byAddress.delete(addressHex(before.ip), before);
+      if (after !== undefined) this.#byAddress.add(addressHex(after.ip), after);
     }
     if (this.#firstRevision === 0 || settled.lists.length === 0) return;
     for (const listener of this.#listeners) listener(settled, this.#revision);
   }
-}
-
-function put<T>(index: Map<string, Set<T>>, key: string, item: T): void {
-  index.set(key, (index.get(key) ?? new Set<T>()).add(item));
-}
-
-function take<T>(index: Map<string, Set<T>>, key: string, item: T): void {
-  const found = index.get(key);
-  found?.delete(item);
-  if (found?.size === 0) index.delete(key);
 }

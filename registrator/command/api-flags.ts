@@ -2,7 +2,9 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../lib/http/address.ts';
+import { findMetaFault } from '../../model/fleet/node-details.ts';
 import { type ApiSources, apiSources } from '../consul/agent/sources.ts';
+import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
 import type { TlsFlags } from './server-tls.ts';
 import { domainName, each, keyPrefix, listenAddress } from './values.ts';
 
@@ -12,6 +14,9 @@ export interface ApiFlags extends TlsFlags {
   apiRequireToken?: boolean;
   consulKv?: string;
   consulKvWrites?: boolean;
+  consulServer?: boolean;
+  datacenter?: string;
+  nodeMeta?: Record<string, string>;
   stateDir?: string;
   dnsListen?: TcpAddress;
   dnsDomain: string;
@@ -45,6 +50,9 @@ export function addApiFlags(command: Command): Command {
       keyPrefix,
     )
     .option('--consul-kv-writes', 'allow unauthenticated writes through the Consul KV API')
+    .option('--consul-server', 'list this node under the service "consul", like a Consul server')
+    .option('--datacenter <name>', 'datacenter name in the Consul API and DNS', datacenterName, DEFAULT_DATACENTER)
+    .option('--node-meta <key:value>', 'node metadata in the Consul API; repeatable', addNodeMeta)
     .optionsGroup('Outage protection for DNS, xDS and the API:')
     .option(
       '--max-hold <time>',
@@ -72,6 +80,20 @@ export function addApiFlags(command: Command): Command {
 /** Undefined without `--api`. */
 export function sourcesOfApi({ api, apiCommands = false, stateDir }: ApiFlags): ApiSources | undefined {
   return api === undefined ? undefined : apiSources(stateDir, apiCommands);
+}
+
+/** Consul also converts the name to lowercase. */
+function datacenterName(text: string): string {
+  if (!/^[\w-]{1,63}$/.test(text)) throw new InvalidArgumentError('Expected 1 to 63 letters, digits, "_" or "-".');
+  return text.toLowerCase();
+}
+
+function addNodeMeta(text: string, before: Record<string, string> = {}): Record<string, string> {
+  const colon = text.indexOf(':');
+  const meta = { ...before, [text.slice(0, colon)]: text.slice(colon + 1) };
+  const fault = colon < 0 ? 'Expected key:value' : findMetaFault(meta);
+  if (fault !== undefined) throw new InvalidArgumentError(`${fault}.`);
+  return meta;
 }
 
 function holdDuration(text: string): number {

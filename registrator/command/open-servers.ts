@@ -15,9 +15,11 @@ import { prometheusTargets } from '../api/prometheus.ts';
 import { serveApi } from '../api/serve.ts';
 import { CATALOG_FILE } from '../api/state-folder.ts';
 import { Catalog, type CatalogStore } from '../catalog/catalog.ts';
+import { NodeDirectory } from '../catalog/nodes.ts';
 import { Callers } from '../consul/access/callers.ts';
 import { guardRoutes } from '../consul/access/guard.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
+import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
 import { discoveryRoutes } from '../consul/discovery.ts';
 import { externalRoutes } from '../consul/external.ts';
 import { type OpenedKv, openKv } from '../consul/kv/open.ts';
@@ -42,6 +44,7 @@ export interface ServerFlags extends TlsFlags {
   hostname?: string;
   dnsListen?: TcpAddress;
   dnsDomain: string;
+  datacenter?: string;
   xdsListen?: TcpAddress;
   stateDir?: string;
   maxHold?: number;
@@ -76,6 +79,7 @@ export async function openServers(
   parts: ServerParts,
 ): Promise<() => Promise<void>> {
   const { listen, api = [], allowHost = [], hostname, dnsListen, dnsDomain, xdsListen } = flags;
+  const { datacenter = DEFAULT_DATACENTER } = flags;
   const { agent, api: sources, store, log } = parts;
   const tls = tlsOf('api', flags);
   const xdsTls = tlsOf('xds', flags);
@@ -86,8 +90,9 @@ export async function openServers(
   const kv = makeKv(flags, options, parts, waits, callers);
   const open: OpenServer[] = [];
   const catalog = makeCatalog(flags, options, store, log);
+  const nodes = catalog && new NodeDirectory(catalog, { client: store, local: agent.node, log });
   const close = async (): Promise<void> => {
-    await Promise.all([...open.map((server) => server.close()), catalog?.close(), kv?.close()]);
+    await Promise.all([...open.map((server) => server.close()), catalog?.close(), nodes?.close(), kv?.close()]);
     callers.close();
   };
   const add = async (flag: string, opening: Promise<OpenServer>): Promise<void> => {
@@ -107,6 +112,7 @@ export async function openServers(
   });
   const holds = () => catalog?.holds ?? [];
   parts.reporter?.addSources({ readers, holds });
+  if (parts.reporter !== undefined) agent.node.reportTo(parts.reporter);
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
   const xds = xdsListen === undefined ? undefined : new Usage();
   const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
@@ -127,7 +133,8 @@ export async function openServers(
       found.route('/', externalRoutes({ client: store, catalog, layouts, callers }));
     }
     if (kv !== undefined) found.route('/', kv.routes);
-    const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader: leaderCheck(agent, store, layouts) };
+    const hasLeader = leaderCheck(agent, store, layouts);
+    const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader, datacenter };
     for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
   }
   const copied = async (flag: string): Promise<Catalog> => {
@@ -141,7 +148,14 @@ export async function openServers(
   };
   if (dnsListen !== undefined) {
     const services = await copied('--dns-listen');
-    const zone = new Zone({ domain: dnsDomain, catalog: services, ownAddress: () => ownAddress(options) });
+    nodes?.start();
+    const zone = new Zone({
+      domain: dnsDomain,
+      catalog: services,
+      nodes,
+      datacenter,
+      ownAddress: () => ownAddress(options),
+    });
     await add('--dns-listen', serveDns(zone, dnsListen, queries));
   }
   if (xdsListen !== undefined) {

@@ -138,6 +138,8 @@ export function addAgentFlags(command: Command): Command {
 export function agentOptions(flags: AgentFlags, env: Environment, context: CliContext): AgentOptions {
   const options: AgentOptions = {
     ...serviceOptions(flags, flags.internal),
+    nodeMeta: flags.nodeMeta ?? {},
+    isConsulServer: flags.consulServer ?? false,
     allAddresses: flags.allAddresses ?? false,
     taggedAddresses: Object.fromEntries(flags.taggedAddress ?? []),
     explicit: flags.explicit ?? false,

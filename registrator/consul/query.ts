@@ -3,9 +3,9 @@ import type { Context } from 'hono';
 import { parseGoDuration } from '../../lib/flags/duration.ts';
 import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { Refusal } from '../api/refusal.ts';
+import { datacenterOf } from './datacenter.ts';
 import { compileFilter, type Fields } from './filter.ts';
 import { FilterError } from './filter-syntax.ts';
-import { DATACENTER } from './views.ts';
 
 /** How long a blocking query waits by default, and at most. */
 const WAIT_DEFAULT_MS = 5 * 60_000;
@@ -31,8 +31,8 @@ export function readBlocking({ req }: Context): Blocking {
 }
 
 /** Refuses requests for another datacenter, whose services are not in this store. */
-export function refuseOtherDatacenter({ req }: Context): void {
-  if (![undefined, '', DATACENTER].includes(req.query('dc'))) throw new Refusal(500, 'No path to datacenter');
+export function refuseOtherDatacenter(context: Context, name = context.req.query('dc')): void {
+  if (name && name !== datacenterOf(context)) throw new Refusal(500, 'No path to datacenter');
 }
 
 /** Refuses demands on consistency that exclude each other. */

@@ -13,6 +13,7 @@ import type { Question } from 'dns-packet';
 import { isUsable } from '../../model/services/catalog.ts';
 import { type Instance, PROTOCOLS, type Protocol } from '../../model/services/instance.ts';
 import type { Catalog } from '../catalog/catalog.ts';
+import type { NodeDirectory } from '../catalog/nodes.ts';
 import { dnsLabel } from '../write/layouts.ts';
 import { reverseHex } from './address-hex.ts';
 import { encodeRecord, RecordCache, TTL_SECONDS } from './records.ts';
@@ -35,6 +36,8 @@ export interface ZoneOptions {
   /** With or without a final dot. */
   readonly domain: string;
   readonly catalog: Catalog;
+  readonly nodes?: NodeDirectory | undefined;
+  readonly datacenter?: string;
   /** Returns the address of this name server, if it is known. */
   readonly ownAddress: () => string | undefined;
 }

@@ -7,7 +7,7 @@ import type { CheckFailure } from './check.ts';
 export const MAINTENANCE = 'maintenance';
 
 export class HostState {
-  readonly #checks: readonly HostCheck[];
+  readonly checks: readonly HostCheck[];
   /** The state of services that would be `up`. */
   readonly #state: ServiceState;
   readonly #failures: readonly CheckFailure[];
@@ -17,7 +17,7 @@ export class HostState {
   constructor(checks: readonly HostCheck[]) {
     const failing = checks.filter(({ status }) => status === 'critical');
     const sinceMs = Date.now();
-    this.#checks = checks;
+    this.checks = checks;
     this.#state = failing.some(({ type }) => type === MAINTENANCE) ? 'maintenance' : failing[0] ? 'failing' : 'up';
     this.#failures = failing
       .filter(({ type }) => type !== MAINTENANCE)
@@ -29,14 +29,14 @@ export class HostState {
   }
 
   apply(service: Service): Service {
-    if (this.#checks.length === 0) return service;
+    if (this.checks.length === 0) return service;
     const known = this.#applied.get(service);
     if (known !== undefined) return known;
     const failures = [...(service.failures ?? []), ...this.#failures];
     const applied = {
       ...service,
       state: this.#stateOf(service),
-      host: { state: service.state, checks: this.#checks },
+      host: { state: service.state, checks: this.checks },
       ...(failures.length === 0 ? {} : { failures }),
     };
     this.#applied.set(service, applied);

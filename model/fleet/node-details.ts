@@ -1,0 +1,58 @@
+/** What discovery clients learn about a node: from its agent's record, or from a registration without an agent. */
+import { InvalidRecord, parseObject } from '../invalid-record.ts';
+import { isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
+import { type CheckResult, readCheckResults } from '../services/check-result.ts';
+import { isHostname } from '../services/consul-details.ts';
+import { isInstanceAddress } from '../services/ip-address.ts';
+
+/** Consul's limits on node metadata. */
+export const NODE_META_PAIRS_MAX = 64;
+const META_KEY = /^[\w-]{1,128}$/;
+const META_VALUE_CHARS_MAX = 512;
+
+type StringMap = Readonly<Record<string, string>>;
+
+export interface NodeDetails {
+  /** An IP address, or the host name of an external node. Undefined if the agent has no reachable address. */
+  readonly address?: string | undefined;
+  readonly meta: StringMap;
+  readonly checks: readonly CheckResult[];
+  /** The node is listed under the service `consul`. */
+  readonly isServer?: true | undefined;
+  /** External nodes only, like `taggedAddresses`. */
+  readonly id?: string | undefined;
+  readonly taggedAddresses?: StringMap | undefined;
+}
+
+export const isNodeAddress = (text: string): boolean => isInstanceAddress(text) || isHostname(text);
+
+/** Returns undefined for any other form, which does not invalidate a node record. */
+export function readNodeDetails(value: unknown): NodeDetails | undefined {
+  if (!isObject(value)) return undefined;
+  const { address, meta = {}, id, taggedAddresses } = value;
+  const checks = readCheckResults(value.checks ?? []);
+  if (address !== undefined && !(isString(address) && isNodeAddress(address))) return undefined;
+  if (!isStringMap(meta) || !isOptionalString(id) || checks === undefined) return undefined;
+  if (taggedAddresses !== undefined && !isStringMap(taggedAddresses)) return undefined;
+  return { address, meta, checks, isServer: value.isServer === true || undefined, id, taggedAddresses };
+}
+
+export function readExternalNode(text: string): NodeDetails | undefined {
+  const fields = parseObject(text);
+  return fields instanceof InvalidRecord ? undefined : readNodeDetails(fields);
+}
+
+export function writeExternalNode({ id, address, taggedAddresses, meta, checks }: NodeDetails): string {
+  return JSON.stringify({ id, address, taggedAddresses, meta, checks });
+}
+
+/** Returns why an agent cannot have this metadata. */
+export function findMetaFault(meta: StringMap): string | undefined {
+  const pairs = Object.entries(meta);
+  if (pairs.length > NODE_META_PAIRS_MAX) return `Node metadata is limited to ${NODE_META_PAIRS_MAX} pairs`;
+  if (!pairs.every(([key]) => META_KEY.test(key))) return 'A key must have 1 to 128 letters, digits, "_" or "-"';
+  const isTooLong = pairs.some(([, value]) => value.length > META_VALUE_CHARS_MAX);
+  return isTooLong ? `A value is limited to ${META_VALUE_CHARS_MAX} characters` : undefined;
+}
+
+const isStringMap = (value: unknown): value is StringMap => isRecordOf(value, isString);

@@ -1,0 +1,68 @@
+/** A copy of the keys under `/_roster/nodes/`, reduced to what discovery needs. */
+import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
+import { textOf } from '../../client/text/entry.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { type NodeDetails, readExternalNode } from '../../model/fleet/node-details.ts';
+import { readExternalNodeKey, readNodeKey, readNodeRecord } from '../../model/fleet/node-record.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+
+export interface RecordedAgent {
+  readonly details: NodeDetails;
+  readonly isAlive: boolean;
+}
+
+export class NodeRecords {
+  /** By node and process. Renderers and `exec` report no details, so they do not count. */
+  readonly #agents = new Map<string, Map<string, NodeDetails>>();
+  readonly #externals = new Map<string, NodeDetails>();
+  /** `<node>/<process>`. */
+  readonly #alive = new Set<string>();
+
+  /** Prefers a running agent to the record that another one has left behind. */
+  findAgent(node: string): RecordedAgent | undefined {
+    const agents = [...(this.#agents.get(node) ?? [])]
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([process, details]) => ({ details, isAlive: this.#alive.has(`${node}/${process}`) }));
+    return agents.find(({ isAlive }) => isAlive) ?? agents[0];
+  }
+
+  findExternal(node: string): NodeDetails | undefined {
+    return this.#externals.get(node);
+  }
+
+  /** Returns the nodes that may have changed. */
+  apply(update: Exclude<MirrorUpdate, { kind: 'progress' }>): string[] {
+    if (update.kind === 'events') {
+      return update.events.flatMap(({ type, kv }) => this.#store(kv, type === EventType.values.DELETE) ?? []);
+    }
+    const before = [...this.#agents.keys(), ...this.#externals.keys()];
+    for (const collection of [this.#agents, this.#externals, this.#alive]) collection.clear();
+    return [...before, ...update.kvs.flatMap((kv) => this.#store(kv, false) ?? [])];
+  }
+
+  #store(kv: KeyValue, isDeleted: boolean): string | undefined {
+    const key = byteStringToUtf8(kv.key);
+    const external = readExternalNodeKey(key);
+    if (external !== undefined) {
+      setOrDelete(this.#externals, external, isDeleted ? undefined : readExternalNode(textOf(kv.value)));
+      return external;
+    }
+    const place = readNodeKey(key);
+    if (place === undefined) return undefined;
+    const { node, process, isLiveness } = place;
+    if (!isLiveness) {
+      const record = isDeleted ? undefined : readNodeRecord(textOf(kv.value));
+      const agents = this.#agents.get(node) ?? new Map<string, NodeDetails>();
+      setOrDelete(agents, process, record instanceof InvalidRecord ? undefined : record?.details);
+      setOrDelete(this.#agents, node, agents.size > 0 ? agents : undefined);
+    } else if (isDeleted) this.#alive.delete(`${node}/${process}`);
+    else this.#alive.add(`${node}/${process}`);
+    return node;
+  }
+}
+
+function setOrDelete<T>(map: Map<string, T>, key: string, value: T | undefined): void {
+  if (value === undefined) map.delete(key);
+  else map.set(key, value);
+}

@@ -1,0 +1,90 @@
+/** One node of the catalog. Without a readable record, its instances are all that is known about it. */
+import type { NodeDetails } from '../../model/fleet/node-details.ts';
+import type { CheckResult } from '../../model/services/check-result.ts';
+import { consulAddressOf } from '../../model/services/consul-view.ts';
+import type { Instance } from '../../model/services/instance.ts';
+import type { Listed } from './catalog.ts';
+import type { RecordedAgent } from './node-records.ts';
+
+export interface NodeIdentity extends Pick<NodeDetails, 'id' | 'meta' | 'taggedAddresses'> {
+  readonly name: string;
+  /** An IP address or a host name. */
+  readonly address: string;
+  readonly isServer: boolean;
+  /** It was registered through the catalog API, and has no agent. */
+  readonly isExternal: boolean;
+}
+
+export interface NodeHealth {
+  /** Without `serfHealth`. */
+  readonly checks: readonly CheckResult[];
+  /** False if its agent has vanished, and no other process keeps an instance registered there. */
+  readonly isAlive: boolean;
+  /** It is not alive, but clients must keep using its held instances. */
+  readonly isHeld: boolean;
+}
+
+export interface CatalogNode extends NodeIdentity, NodeHealth {
+  /** The revisions at which this reader first saw the node, and last saw its identity change. */
+  readonly created: number;
+  readonly modified: number;
+}
+
+export interface NodeFacts {
+  readonly agent?: RecordedAgent | undefined;
+  readonly external?: NodeDetails | undefined;
+  readonly instances: readonly Listed[];
+  isLeased(instance: Listed): boolean;
+}
+
+/** An instance that names no node belongs to one that is named after its address. */
+export function nodeNameOf({ node, id, ip }: Pick<Instance, 'node' | 'id' | 'ip'>): string {
+  return node ?? /^([^:]+):[^:]+:\d+/.exec(id)?.[1] ?? ip;
+}
+
+export function identifyNode(name: string, { agent, external, instances, isLeased }: NodeFacts): NodeIdentity {
+  const details = agent?.details ?? external;
+  const isExternal = (instance: Listed): boolean => Boolean(external ?? instance.consul) && !isLeased(instance);
+  return {
+    name,
+    id: details?.id,
+    address: details?.address ?? guessAddress(instances),
+    taggedAddresses: details?.taggedAddresses,
+    meta: details?.meta ?? {},
+    isServer: agent?.details.isServer ?? false,
+    isExternal: agent === undefined && instances.every(isExternal),
+  };
+}
+
+export function assessNode({ agent, external, instances, isLeased }: NodeFacts): NodeHealth {
+  const isAlive =
+    (agent?.isAlive ?? external !== undefined) ||
+    instances.some((instance) => !instance.held && (agent === undefined || isLeased(instance)));
+  const checked = instances.filter(({ host }) => host !== undefined);
+  // The record of a vanished agent says nothing about instances that are still in use.
+  const recorded = agent?.isAlive === false && instances.length > 0 ? undefined : (agent?.details ?? external);
+  const checks = recorded?.checks ?? findFirst(checked)?.host?.checks ?? [];
+  // `--max-withdrawn` keeps instances in use although a check is critical.
+  const isOverruled = ({ id }: CheckResult): boolean =>
+    checked.some(
+      ({ state, host }) => state === 'up' && host?.checks.some((each) => each.id === id && isCritical(each)),
+    );
+  return {
+    checks: checks.map((check) => (isCritical(check) && isOverruled(check) ? { ...check, status: 'passing' } : check)),
+    isAlive,
+    isHeld: !isAlive && instances.some(({ held }) => held),
+  };
+}
+
+const isCritical = ({ status }: CheckResult): boolean => status === 'critical';
+
+function guessAddress(instances: readonly Listed[]): string {
+  const first = findFirst(instances);
+  return first === undefined ? '127.0.0.1' : consulAddressOf(first);
+}
+
+/** Every reader chooses the same instance, in whatever order it has seen them. */
+function findFirst(instances: readonly Listed[]): Listed | undefined {
+  const precedes = (a: Listed, b: Listed): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
+  return instances.length === 0 ? undefined : instances.reduce((first, each) => (precedes(each, first) ? each : first));
+}

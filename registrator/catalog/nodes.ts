@@ -1,0 +1,241 @@
+/** The nodes of the catalog and their instances. It also works without read permission on the node records. */
+import { isDeepStrictEqual } from 'node:util';
+import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import { prefixRange } from '../../client/key.ts';
+import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
+import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
+import type { LocalNode } from '../local-node.ts';
+import type { Catalog, Listed } from './catalog.ts';
+import { assessNode, type CatalogNode, identifyNode, type NodeFacts, nodeNameOf } from './node.ts';
+import { NodeRecords } from './node-records.ts';
+import { SetIndex } from './set-index.ts';
+
+/** How long the first answers wait for the node records. */
+const RECORDS_WAIT_MS = 2_000;
+
+export interface NodeChange {
+  readonly before: CatalogNode | undefined;
+  readonly after: CatalogNode | undefined;
+  readonly isHealthOnly: boolean;
+}
+
+export interface DirectoryChange {
+  readonly nodes: readonly NodeChange[];
+  /** Includes held instances that have gained or lost their place in a list. */
+  readonly instances: readonly InstanceChange[];
+}
+
+export interface NodeSources {
+  /** Reads the node records. */
+  readonly client?: MirrorClient | undefined;
+  readonly local?: LocalNode;
+  readonly log?: Logger;
+}
+
+export class NodeDirectory {
+  readonly #catalog: Catalog;
+  readonly #sources: NodeSources;
+  readonly #records = new NodeRecords();
+  readonly #nodes = new Map<string, CatalogNode>();
+  /** Node names by their lowercase form. */
+  readonly #spellings = new SetIndex<string>();
+  readonly #instances = new SetIndex<Listed>();
+  /** The held instances in the unfiltered list, by service. */
+  readonly #held = new SetIndex<Listed>();
+  readonly #listeners: ((change: DirectoryChange) => void)[] = [];
+  readonly #waiting = new Set<() => void>();
+  readonly #stop = new AbortController();
+  #running: Promise<void> | undefined;
+  #recordsRevision = 0;
+  #isReady = false;
+
+  constructor(catalog: Catalog, sources: NodeSources = {}) {
+    this.#catalog = catalog;
+    this.#sources = sources;
+  }
+
+  /** Whether the catalog has been listed, and the node records have had their chance. */
+  get isReady(): boolean {
+    return this.#isReady;
+  }
+
+  get revision(): number {
+    return Math.max(this.#catalog.revision, this.#recordsRevision);
+  }
+
+  /** Also starts the catalog. Further calls have no effect. */
+  start(): void {
+    this.#catalog.start();
+    this.#running ??= this.#run();
+  }
+
+  /** Starts the directory, and resolves when it {@link isReady} or after `timeoutMs`. */
+  ready(timeoutMs: number): Promise<void> {
+    this.start();
+    return this.#until(() => this.#isReady, timeoutMs);
+  }
+
+  /** Waits for a node record that was written at this revision, unless the records cannot be read. */
+  reach(revision: number, timeoutMs: number): Promise<void> {
+    return this.#until(() => this.#recordsRevision === 0 || this.#recordsRevision >= revision, timeoutMs);
+  }
+
+  /** The catalog must be closed as well. */
+  async close(): Promise<void> {
+    this.#stop.abort();
+    for (const check of this.#waiting) check();
+    await this.#running;
+  }
+
+  onChange(listener: (change: DirectoryChange) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Ignores case, unless several names differ only in case. Returns the same object until the node changes. */
+  get(name: string): CatalogNode | undefined {
+    return this.#nodes.get(name) ?? this.#nodes.get([...this.#spellings.get(name.toLowerCase())].sort()[0] ?? '');
+  }
+
+  all(): CatalogNode[] {
+    return [...this.#nodes.values()];
+  }
+
+  instancesOn({ name }: CatalogNode): ReadonlySet<Listed> {
+    return this.#instances.get(name);
+  }
+
+  /** Also works for an instance that is held only for one of its tags, whose node may not be listed. */
+  nodeOf(instance: Listed): CatalogNode {
+    const name = nodeNameOf(instance);
+    const known = this.#nodes.get(name);
+    if (known !== undefined) return known;
+    const facts = { instances: [instance], isLeased: () => true };
+    return {
+      ...identifyNode(name, facts),
+      ...assessNode(facts),
+      created: instance.created,
+      modified: instance.created,
+    };
+  }
+
+  async #run(): Promise<void> {
+    const { client, local } = this.#sources;
+    await this.#catalog.listed();
+    const instances = this.#catalog.all();
+    for (const instance of instances) this.#add(instance);
+    this.#update([...instances.map(nodeNameOf), ...(local ? [local.name] : [])]);
+    this.#catalog.onChange((settled) => this.#applyInstances(settled));
+    local?.onChange(() => this.#update([local.name]));
+    const following = client && this.#followRecords(client);
+    // A saved catalog must be served without the store.
+    const isStoreAnswering = client !== undefined && this.#catalog.freshness?.state === 'current';
+    if (isStoreAnswering) await this.#until(() => this.#isReady, RECORDS_WAIT_MS);
+    this.#noteProgress();
+    await following;
+  }
+
+  async #followRecords(client: MirrorClient): Promise<void> {
+    let { log = silentLogger } = this.#sources;
+    const onDenied = (): number => {
+      const reason = `permission denied: the user needs read permission on ${NODES_PREFIX}`;
+      log.info({ reason }, 'other nodes are known only from their instances');
+      log = silentLogger;
+      this.#noteProgress();
+      return DENIED_RETRY_MS;
+    };
+    const options = { signal: this.#stop.signal, tracker: this.#catalog.tracker, source: NODES_PREFIX, onDenied };
+    for await (const update of mirror(client, prefixRange(NODES_PREFIX), options)) {
+      this.#recordsRevision = update.revision;
+      if (update.kind !== 'progress') this.#update(this.#records.apply(update));
+      this.#noteProgress();
+    }
+  }
+
+  #applyInstances({ lists, changes }: Settled): void {
+    for (const [before, after] of changes) {
+      if (before !== undefined && !before.held) this.#remove(before);
+      if (after !== undefined && !after.held) this.#add(after);
+    }
+    const all = [...changes];
+    for (const list of lists) {
+      const added = new Set(list.selectHeld().map(({ view }) => view));
+      for (const instance of this.#held.get(list.name)) {
+        if (added.delete(instance)) continue;
+        this.#remove(instance);
+        all.push([instance, undefined]);
+      }
+      for (const instance of added) {
+        this.#add(instance);
+        all.push([undefined, instance]);
+      }
+    }
+    const names = all.flat().flatMap((instance) => (instance ? nodeNameOf(instance) : []));
+    this.#update(names, all);
+  }
+
+  #add(instance: Listed): void {
+    this.#instances.add(nodeNameOf(instance), instance);
+    if (instance.held) this.#held.add(instance.name, instance);
+  }
+
+  #remove(instance: Listed): void {
+    this.#instances.delete(nodeNameOf(instance), instance);
+    this.#held.delete(instance.name, instance);
+  }
+
+  #update(names: readonly string[], instances: readonly InstanceChange[] = []): void {
+    const nodes = [...new Set(names)].flatMap((name) => this.#rebuild(name) ?? []);
+    if (nodes.length + instances.length > 0) for (const listener of this.#listeners) listener({ nodes, instances });
+  }
+
+  #rebuild(name: string): NodeChange | undefined {
+    const before = this.#nodes.get(name);
+    const facts = this.#gatherFacts(name);
+    if (!facts.agent && !facts.external && facts.instances.length === 0) {
+      this.#nodes.delete(name);
+      this.#spellings.delete(name.toLowerCase(), name);
+      return before && { before, after: undefined, isHealthOnly: false };
+    }
+    const [identity, health] = [identifyNode(name, facts), assessNode(facts)];
+    const isHealthOnly = before !== undefined && includes(before, identity);
+    if (isHealthOnly && includes(before, health)) return undefined;
+    const modified = isHealthOnly ? before.modified : this.revision;
+    const after = { ...identity, ...health, created: before?.created ?? modified, modified };
+    this.#nodes.set(name, after);
+    this.#spellings.add(name.toLowerCase(), name);
+    return { before, after, isHealthOnly };
+  }
+
+  #gatherFacts(name: string): NodeFacts {
+    const { local } = this.#sources;
+    return {
+      agent: name === local?.name ? { details: local.details, isAlive: true } : this.#records.findAgent(name),
+      external: this.#records.findExternal(name),
+      instances: [...this.#instances.get(name)],
+      isLeased: (instance) => this.#catalog.isLeased(instance),
+    };
+  }
+
+  #noteProgress(): void {
+    this.#isReady = this.#catalog.revision > 0;
+    for (const check of this.#waiting) check();
+  }
+
+  async #until(isDone: () => boolean, timeoutMs: number): Promise<void> {
+    const done = new AbortController();
+    const check = (): void => {
+      if (isDone() || this.#stop.signal.aborted) done.abort();
+    };
+    check();
+    this.#waiting.add(check);
+    await sleep(timeoutMs, done.signal);
+    this.#waiting.delete(check);
+  }
+}
+
+function includes(node: CatalogNode, part: Partial<CatalogNode>): boolean {
+  return Object.entries(part).every(([field, value]) => isDeepStrictEqual(node[field as keyof CatalogNode], value));
+}

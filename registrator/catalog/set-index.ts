@@ -1,0 +1,19 @@
+const NONE: ReadonlySet<never> = new Set();
+
+/** Sets of items by key. An empty set takes no memory. */
+export class SetIndex<T> {
+  readonly #sets = new Map<string, Set<T>>();
+
+  get(key: string): ReadonlySet<T> {
+    return this.#sets.get(key) ?? NONE;
+  }
+
+  add(key: string, item: T): void {
+    this.#sets.set(key, (this.#sets.get(key) ?? new Set<T>()).add(item));
+  }
+
+  delete(key: string, item: T): void {
+    const found = this.#sets.get(key);
+    if (found?.delete(item) && found.size === 0) this.#sets.delete(key);
+  }
+}

@@ -1,0 +1,13 @@
+/** The name of the only datacenter, which routes read from their context. */
+import type { Context, MiddlewareHandler } from 'hono';
+
+export const DEFAULT_DATACENTER = 'dc1';
+
+export function provideDatacenter(name: string): MiddlewareHandler {
+  return (context, next) => {
+    context.set('datacenter', name);
+    return next();
+  };
+}
+
+export const datacenterOf = (context: Context): string => context.get('datacenter') ?? DEFAULT_DATACENTER;
