@@ -15,11 +15,13 @@ import type { Override } from '../model/services/override.ts';
 import { hostAddresses } from './address/host.ts';
 import { type AddressRule, hostIp } from './address/rules.ts';
 import type { TaggedRules } from './address/tagged.ts';
+import { type ApiSources, apiSources } from './consul/agent/sources.ts';
 import { DesiredState } from './desired.ts';
 import type { ContainerFilter } from './docker/filter.ts';
 import type { ContainerOptions } from './docker/services.ts';
 import { DockerSource } from './docker/source.ts';
 import { SwarmSource } from './docker/swarm-source.ts';
+import type { Dialect } from './files/dialect.ts';
 import { FileSource } from './files/source.ts';
 import type { CheckContext } from './health/definition.ts';
 import { createUsableFinder } from './health/find-usable.ts';
@@ -106,6 +108,10 @@ export interface AgentOptions {
   dockerTls?: Pem;
   /** Directory of service definition files to follow. */
   files?: string;
+  /** The format of JSON files that are valid both as native and as Consul definitions. */
+  filesFormat?: Dialect | undefined;
+  /** What the API registers with. */
+  api?: ApiSources | undefined;
   /** Directory in which check state and maintenance are saved for the next agent process. */
   stateDir?: string | undefined;
   /** Allow health checks of link-local and cloud metadata addresses. */
@@ -135,7 +141,7 @@ export interface AgentOptions {
   callTimeoutMs?: number;
 }
 
-export interface RunningAgent {
+export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionErrors'> {
   /**
    * Resolves when every source has reported and the store holds their services. Stays pending while a source or the
    * store is unavailable.
@@ -243,6 +249,8 @@ export async function startAgent(
     }),
     services: () => state.services(),
     node,
+    reload: () => gathered.reload(),
+    definitionErrors: () => gathered.definitionErrors(),
     get writes() {
       return reconciler.status;
     },
@@ -285,6 +293,10 @@ export interface Gathered {
   readonly heartbeats: Heartbeats;
   /** Resolves when every source has reported and every check has had enough probes to pass. */
   readonly ready: Promise<void>;
+  /** Reads all definition files again. */
+  reload(): Promise<void>;
+  /** Why some definitions are not registered. */
+  definitionErrors(): string[];
   /** Writes the state file for the last time, if there is a state directory. */
   saveState(staysRegistered: boolean): Promise<void>;
   close(): Promise<void>;
@@ -343,6 +355,8 @@ export function gatherServices(
         source.start({ set, checkHost: (found) => state.checkHost(found), ready: () => resolve() }, context);
       }),
   );
+  // Removes what an earlier process with a directory of files has saved.
+  if (options.files === undefined) void options.api?.files.apply(new Map());
   return {
     state,
     heartbeats,
@@ -351,6 +365,10 @@ export function gatherServices(
       memory?.dropUnclaimed();
       return monitor.decided();
     }),
+    async reload() {
+      for (const source of sources) await source.reload?.();
+    },
+    definitionErrors: () => sources.flatMap(({ errors = [] }) => errors),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {
       damper?.close();
@@ -399,8 +417,13 @@ export function ownAddress(options: Pick<AgentOptions, 'address' | 'allowLoopbac
 function makeSources(options: AgentOptions, checks: CheckContext, log: Logger): Source[] {
   const { hostname, files, docker, tags = [], ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
   const sources: Source[] = [...(options.sources ?? [])];
+  const { registrations, hostChecks, files: consul } = options.api ?? apiSources(undefined, false);
+  if ((options.api ?? files) !== undefined) sources.push(registrations, hostChecks);
   if (files !== undefined) {
-    sources.push(new FileSource({ folder: files, hostname, ip: () => ownAddress(options), tags, checks }, log));
+    const ip = (): string | undefined => ownAddress(options);
+    sources.push(
+      new FileSource({ folder: files, dialect: options.filesFormat, hostname, ip, tags, checks, consul }, log),
+    );
   }
   if (docker !== undefined) {
     const resyncMs = options.resyncMs ?? AGENT_DEFAULTS.resyncMs;

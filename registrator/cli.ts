@@ -2,17 +2,19 @@
  * The command line of `roster registrator`: its commands, their flags and the exit status. The commands are implemented
  * in command/.
  */
+
 import { Command, CommanderError } from 'commander';
 import { similarNames } from '../core/util/similar-names.ts';
 import { type CliContext, UsageError } from './command/context.ts';
 import { parseRegistryUri, withOwnFlags } from './command/registry-uri.ts';
-import { type AgentFlags, addAgentFlags, runAgent } from './command/run-agent.ts';
+import { type AgentFlags, addAgentFlags, filesFormatOption, runAgent } from './command/run-agent.ts';
 import { addExecFlags, type ExecFlags, runWrapped } from './command/run-exec.ts';
 import { runExplain } from './command/run-explain.ts';
+import { runValidate } from './command/run-validate.ts';
 import { addServiceFlags } from './command/service-flags.ts';
 import { addStoreFlags } from './command/store-flags.ts';
 
-const COMMANDS: readonly string[] = ['exec', 'explain', 'help'];
+const COMMANDS: readonly string[] = ['exec', 'explain', 'validate', 'help'];
 
 export type { CliContext } from './command/context.ts';
 
@@ -85,7 +87,16 @@ export function registratorCommand(context: CliContext, done: (status: number) =
       done(await runExplain(id, fromParent(self, flags), env, context));
     },
   );
-  return command.addCommand(exec).addCommand(explain);
+  const validate = new Command('validate')
+    .description('list the service definitions and Consul settings that will not work')
+    .argument('<path>', 'directory or file, such as /etc/consul.d')
+    .addOption(filesFormatOption())
+    .action(async (path: string, flags: Pick<AgentFlags, 'filesFormat'>, self: Command) => {
+      done(await runValidate(path, fromParent(self, flags).filesFormat, context));
+    });
+  quiet(validate, context);
+
+  return command.addCommand(exec).addCommand(explain).addCommand(validate);
 }
 
 function quiet(command: Command, context: CliContext): void {

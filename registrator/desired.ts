@@ -19,6 +19,17 @@ export function fullName({ name, id }: Pick<Service, 'name' | 'id'>): string {
   return `${name}/${id}`;
 }
 
+/** A Consul service stays in maintenance mode when it is registered again with another name or port. */
+const maintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
+
+/** An override under the ID of an earlier version still applies, unless one under the current ID replaces it. */
+function findOverride(overrides: ReadonlyMap<string, Override>, service: Service): Override {
+  const id = service.consul?.formerId;
+  const current = overrides.get(fullName(service));
+  const former = id === undefined ? undefined : overrides.get(fullName({ name: service.name, id }));
+  return { state: current?.state ?? former?.state, weight: current?.weight ?? former?.weight };
+}
+
 export class DesiredState {
   readonly #log: Logger;
   readonly #onChange: () => void;
@@ -66,18 +77,20 @@ export class DesiredState {
 
   /** Starts or ends the maintenance of a service. Returns false if the service does not exist. */
   maintain(service: string, on: boolean, reason = ''): boolean {
-    if (!this.services().has(service)) return false;
-    if (!on && this.#maintained.has(service)) this.onResume((each) => fullName(each) === service);
+    const found = this.services().get(service);
+    if (found === undefined) return false;
+    const key = maintenanceKey(found);
+    if (!on && this.#maintained.has(key)) this.onResume((each) => fullName(each) === service);
     // The first reason stays, as in Consul.
-    if (on) this.#maintained.set(service, this.#maintained.get(service) ?? reason);
-    else this.#maintained.delete(service);
+    if (on) this.#maintained.set(key, this.#maintained.get(key) ?? reason);
+    else this.#maintained.delete(key);
     const [oldest] = this.#maintained.keys();
     if (this.#maintained.size > MAINTAINED_MAX) this.#maintained.delete(oldest!);
     this.#onChange();
     return true;
   }
 
-  /** The reasons of the services in maintenance, by {@link fullName}. */
+  /** The reasons of the services in maintenance, by {@link maintenanceKey}. */
   get maintenance(): ReadonlyMap<string, string> {
     return this.#maintained;
   }
@@ -101,10 +114,11 @@ export class DesiredState {
 
   /** Sets the overrides by {@link fullName}. */
   override(overrides: ReadonlyMap<string, Override>): void {
-    this.onResume((service) => {
-      const name = fullName(service);
-      return this.#overrides.get(name)?.state !== undefined && overrides.get(name)?.state === undefined;
-    });
+    this.onResume(
+      (service) =>
+        findOverride(this.#overrides, service).state !== undefined &&
+        findOverride(overrides, service).state === undefined,
+    );
     this.#overrides = new Map(overrides);
     this.#onChange();
   }
@@ -119,7 +133,7 @@ export class DesiredState {
     for (const service of [...this.#groups.values()].flat()) {
       const name = fullName(service);
       const holder = wanted.get(name);
-      if (holder === undefined) wanted.set(name, this.#host.apply(this.#overridden(service, name)));
+      if (holder === undefined) wanted.set(name, this.#host.apply(this.#overridden(service)));
       else {
         conflicts.add(name);
         if (this.#conflicts.has(name)) continue;
@@ -135,14 +149,15 @@ export class DesiredState {
     return this.#guard?.apply(damped) ?? damped;
   }
 
-  #overridden(service: Service, name: string): Service {
+  #overridden(service: Service): Service {
     if (this.#draining) return { ...service, state: 'draining' };
-    const { state, weight } = this.#overrides.get(name) ?? {};
-    const decided = this.#maintained.has(name) ? 'maintenance' : state;
+    const { state, weight } = findOverride(this.#overrides, service);
+    const reason = this.#maintained.get(maintenanceKey(service));
+    const decided = reason === undefined ? state : 'maintenance';
     if (decided === undefined && weight === undefined) return service;
     const attrs = weight === undefined ? service.attrs : { ...service.attrs, weight: String(weight) };
-    const reason = this.#maintained.get(name);
-    return { ...service, attrs, state: decided ?? service.state, ...(reason ? { reason } : {}) };
+    const consul = service.consul && { consul: { ...service.consul, reason } };
+    return { ...service, attrs, state: decided ?? service.state, ...(reason ? { reason, ...consul } : {}) };
   }
 }
 

@@ -43,5 +43,9 @@ export interface SourceContext {
 export interface Source {
   readonly name: string;
   start(sink: Sink, context: SourceContext): void;
+  /** Why some of its definitions are not registered. */
+  readonly errors?: readonly string[];
+  /** Reads all definitions again. */
+  reload?(): Promise<void>;
   close(): Promise<void>;
 }

@@ -5,6 +5,7 @@ import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } fro
 import { compareText, sortText } from '../../lib/text/go-path.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
+import { consulStatusOf } from '../../model/services/consul-view.ts';
 import { formatEndpoint, type Instance, readWeightAttribute } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
@@ -46,6 +47,8 @@ export class ServiceReader implements ServiceSource {
       catalog.noteFilter(name);
     }
     const matches = (instance: Instance): boolean =>
+      // It has no address yet, so even a template that fails open cannot use it.
+      !instance.consul?.isUnresolved &&
       tags.every((tag) => instance.tags.includes(tag)) &&
       attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
     const selected = catalog
@@ -91,10 +94,13 @@ function toServiceInstance(instance: CatalogInstance): ServiceInstance {
   // The store has weight 0 while an instance is not up, which would defeat a template that fails open.
   const weight = state === 'up' ? instance.weight : readWeightAttribute(attrs);
   const [endpoint, zone, status] = [formatEndpoint(instance), attrs.zone ?? '', toConsulStatus(instance)];
-  return { id, name, node, ip, port, protocol, endpoint, weight, zone, tags, attrs, state, status, held };
+  const { consul } = instance;
+  const details = consul && { consul: { id: consul.id, meta: consul.meta, warningWeight: consul.warningWeight } };
+  return { id, name, node, ip, port, protocol, endpoint, weight, zone, tags, attrs, state, status, held, ...details };
 }
 
-function toConsulStatus({ state, host }: Instance): string {
-  if (state === 'up') return host?.checks.some(({ status }) => status === 'warning') ? 'warning' : 'passing';
+function toConsulStatus(instance: Instance): string {
+  const { state } = instance;
+  if (state === 'up') return consulStatusOf(instance);
   return state === 'draining' || state === 'maintenance' ? 'maintenance' : 'critical';
 }

@@ -84,7 +84,10 @@ function addChangeCommands(service: Command, context: Context): void {
     const { service, targets } = await selectInstances(context, name, ids, flags);
     const { edit } = change;
     if ('weight' in edit && edit.weight !== undefined) warnOfWeight(context, service, targets, edit.weight);
-    if (change === RESUME) rejectAgentState(targets);
+    if (change === RESUME) {
+      rejectFormerOverride(service, targets);
+      rejectAgentState(targets);
+    }
     await applyChange(context, targets, change, flags);
   };
   addWaitFlags(
@@ -127,6 +130,20 @@ function warnOfWeight(
   const changed = new Set(targets.filter((target) => target.weight !== undefined));
   if (hasOnlyZeroWeights(service.instances.map((each) => (changed.has(each) ? { ...each, weight } : each)))) {
     context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
+  }
+}
+
+/** An override under the ID of an earlier version applies on every node, so one instance cannot be resumed alone. */
+function rejectFormerOverride({ name, instances }: ServiceStatus, targets: readonly InstanceStatus[]): void {
+  const others = instances.filter((each) => each.override.state !== undefined && !targets.includes(each));
+  for (const { id, instance } of targets) {
+    const former = others.find((each) => each.id === instance?.consul?.formerId);
+    if (former === undefined) continue;
+    const error = new CommandError(
+      `cannot resume ${quote(id)}: an override applies to its former ID ${quote(former.id)}`,
+    );
+    error.hint = `resume that ID of ${quote(name)} first, which affects all nodes that define it`;
+    throw error;
   }
 }
 

@@ -59,7 +59,7 @@ function toStringMap(entries: Readonly<Record<string, string>>): GoMap {
 }
 
 function toStruct(instance: ServiceInstance): GoStruct {
-  const { ip, endpoint, protocol, state, status, held } = instance;
+  const { ip, endpoint, protocol, state, status, held, consul } = instance;
   const [weight, attrs] = [BigInt(instance.weight), toStringMap(instance.attrs)];
   const fields: Record<string, GoValue> = {
     ID: textToByteString(instance.id),
@@ -79,9 +79,12 @@ function toStruct(instance: ServiceInstance): GoStruct {
     NodeAddress: ip,
     NodeMeta: toStringMap({}),
     NodeTaggedAddresses: toStringMap({ lan: ip, wan: ip }),
-    ServiceMeta: attrs,
+    ServiceMeta: consul ? toStringMap(consul.meta) : attrs,
     Status: status,
-    Weights: new GoStruct('api.AgentWeights', new Map(Object.entries({ Passing: weight, Warning: 1n }))),
+    Weights: new GoStruct(
+      'api.AgentWeights',
+      new Map(Object.entries({ Passing: weight, Warning: BigInt(consul?.warningWeight ?? 1) })),
+    ),
   };
   return new GoStruct('*dependency.HealthService', new Map(Object.entries(fields)));
 }
@@ -102,8 +105,15 @@ function defineService(
   };
 }
 
-/** Like consul-template: sorted by node, with instances that have no port, and without those that have a warning. */
-export const consulService = defineService('passing', (all) => all.toSorted((a, b) => compareText(a.node, b.node)));
+/**
+ * Like consul-template: with Consul's IDs, sorted by node, with instances that have no port, and without those that have
+ * a warning.
+ */
+export const consulService = defineService('passing', (all) =>
+  all
+    .map((each) => ({ ...each, id: each.consul?.id ?? each.id }))
+    .sort((a, b) => compareText(a.node, b.node) || compareText(a.id, b.id)),
+);
 
 export const serviceFunctions: Readonly<Record<string, GoFunction>> = {
   service: defineService('up', (all) => all.filter(hasPort)),

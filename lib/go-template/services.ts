@@ -17,6 +17,8 @@ export interface ServiceInstance {
   /** The state in Consul's terms. */
   readonly status: string;
   readonly held: boolean;
+  /** As registered, if that was in Consul's format. */
+  readonly consul?: { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number };
 }
 
 export interface ServiceSummary {

@@ -21,7 +21,8 @@ export function prometheusTargets(catalog: Catalog): Hono {
     const { service, tag } = context.req.query();
     await catalog.demand(service);
     const found = catalog.all(
-      ({ name, port, protocol, tags }) =>
+      ({ name, port, protocol, tags, consul }) =>
+        !consul?.isUnresolved &&
         port !== 0 &&
         protocol === 'tcp' &&
         (service === undefined || name === service) &&

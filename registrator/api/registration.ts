@@ -1,6 +1,8 @@
 /** What callers of the API register: one service, with the fields and rules of the service files. */
+
 import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
+import type { CheckStatus } from '../../model/services/check-result.ts';
 import { fullName } from '../desired.ts';
 import { serviceOf } from '../files/defined-service.ts';
 import { DefinitionError, readService } from '../files/definition.ts';
@@ -8,27 +10,42 @@ import type { CheckDefinition } from '../health/definition.ts';
 import type { Service } from '../service.ts';
 import type { SourceContext } from '../source.ts';
 import { Refusal } from './refusal.ts';
-import type { CheckStatus } from './tracked-check.ts';
+
+/** Limit on the checks of one service. */
+export const CHECKS_MAX = 20;
 
 export interface RegisteredCheck {
   /** Unique on this agent. */
   readonly id: string;
+  readonly name?: string | undefined;
+  readonly notes?: string | undefined;
   readonly definition: CheckDefinition;
   /** The address to check, if it is not the address of the service. */
   readonly place?: Pick<Service, 'ip' | 'port'> | undefined;
-  /** What a check with a TTL reports until the first heartbeat; default: what `initial` says. */
+  /** The status until the first result; default: what `initial` says. */
   readonly status?: CheckStatus | undefined;
   /** The service is deregistered when this check has been critical for so long. */
   readonly deregisterAfterMs?: number | undefined;
+  /** The check warns after this many consecutive failures. */
+  readonly warnAfter?: number | undefined;
+  readonly outputCharsMax?: number | undefined;
+  /** A file may define commands without `--api-commands`. */
+  readonly isFromFile?: boolean;
 }
 
 export interface Registration {
   readonly service: Service;
-  /** The id under which the caller knows the service, if it is not the service's own. Unique on this agent. */
-  readonly alias?: string;
   readonly checks: readonly RegisteredCheck[];
   /** Register the service again when the agent restarts. */
   readonly keep: boolean;
+  /** The parts of the request that are not applied, with the reasons. */
+  readonly omissions?: readonly string[];
+}
+
+export interface RegistrationRequest {
+  /** The name of the {@link RegistrationForm} that reads `body`. */
+  readonly form: string;
+  readonly body: unknown;
 }
 
 /** Reads the body of a request. Throws a {@link Refusal} that names what is wrong with it. */

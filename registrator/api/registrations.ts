@@ -1,38 +1,41 @@
 /**
- * The source of services that programs register over HTTP. Registrations with `keep` are saved in the state folder and
- * registered again when the agent restarts.
+ * The source of services that are registered over HTTP or in Consul's definition files. Registrations with `keep` are
+ * saved in the state directory and restored when the agent restarts.
  */
-
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import type { CheckStatus } from '../../model/services/check-result.ts';
+import { Hostnames } from '../address/hostnames.ts';
 import { fullName } from '../desired.ts';
-import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import type { Service } from '../service.ts';
 import type { Sink, Source, SourceContext } from '../source.ts';
 import { Refusal } from './refusal.ts';
-import type { RegisteredCheck, Registration, RegistrationForm } from './registration.ts';
+import {
+  CHECKS_MAX,
+  type RegisteredCheck,
+  type Registration,
+  type RegistrationForm,
+  type RegistrationRequest,
+} from './registration.ts';
 import type { SavedFile, StateFolder } from './state-folder.ts';
-import { type CheckKind, type CheckStatus, TrackedCheck } from './tracked-check.ts';
+import { TrackedCheck } from './tracked-check.ts';
 
 /** Limit on the services that are registered over the API at the same time. */
 export const REGISTRATIONS_MAX = 5_000;
-/** Limit on the checks of one service. */
-export const CHECKS_MAX = 20;
-/** A TTL probe only reads memory, so a short interval costs nothing. */
-const TTL_INTERVAL_MS = 100;
 
 /** A registered service with its checks, as callers see it. */
 export interface Registered {
   readonly service: Service;
-  readonly alias?: string | undefined;
   readonly checks: readonly TrackedCheck[];
   /** The request that registered the service. */
-  readonly request: { readonly form: string; readonly body: unknown };
+  readonly request: RegistrationRequest;
 }
 
 interface Entry extends Registered {
   readonly keep: boolean;
   /** The {@link passingTtls} when the registration was last saved. */
   saved?: string;
+  /** Stops listening for heartbeats. */
+  forget?: () => void;
 }
 
 export interface RegistrationsOptions {
@@ -42,8 +45,6 @@ export interface RegistrationsOptions {
   readonly state?: StateFolder | undefined;
   /** Whether a service may have a check that runs a command on this host. */
   readonly allowCommands: boolean;
-  /** Called after every result of a check. */
-  readonly onResult?: () => void;
 }
 
 export class Registrations implements Source {
@@ -53,6 +54,8 @@ export class Registrations implements Source {
   readonly #entries = new Map<string, Entry>();
   readonly #byAlias = new Map<string, Entry>();
   readonly #byCheck = new Map<string, Entry>();
+  readonly #listeners: (() => void)[] = [];
+  #hostnames: Hostnames | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
   /** The last change. Changes run one after another, so that memory and disk agree. */
@@ -65,11 +68,32 @@ export class Registrations implements Source {
   start(sink: Sink, context: SourceContext): void {
     this.#sink = sink;
     this.#context = context;
+    const onChange = (name: string): void => {
+      for (const entry of this.#entries.values()) if (entry.service.consul?.hostname === name) this.#publish(entry);
+    };
+    this.#hostnames = new Hostnames({ ...context, onChange });
     void this.#inTurn(() => this.#restore(context.log)).then(() => sink.ready());
   }
 
   async close(): Promise<void> {
+    this.#sink = undefined;
     await this.#last;
+    this.#hostnames?.close();
+  }
+
+  /** Resolves when the saved registrations have been restored, and all earlier changes are complete. */
+  async idle(): Promise<void> {
+    await this.#last;
+  }
+
+  /** Resolves when each of the current checks has a result, or has been removed. */
+  async decided(): Promise<void> {
+    await Promise.all(this.all().flatMap(({ checks }) => checks.map((check) => check.decided)));
+  }
+
+  /** Calls `listener` after a check has changed its status, or was added or removed. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
   }
 
   get hostname(): string {
@@ -85,7 +109,7 @@ export class Registrations implements Source {
     return this.#entries.get(service);
   }
 
-  /** Returns the service that the caller has registered with this id. */
+  /** Returns the service with this Consul ID. */
   byAlias(alias: string): Registered | undefined {
     return this.#byAlias.get(alias);
   }
@@ -93,6 +117,10 @@ export class Registrations implements Source {
   /** Returns the service that has the check with this id. */
   byCheck(check: string): Registered | undefined {
     return this.#byCheck.get(check);
+  }
+
+  findCheck(id: string): TrackedCheck | undefined {
+    return this.#byCheck.get(id)?.checks.find((check) => check.id === id);
   }
 
   all(): Registered[] {
@@ -109,32 +137,35 @@ export class Registrations implements Source {
    * Registers a service, or replaces the registration with the same name and id. Rejects with a {@link Refusal}.
    * `vet` can refuse the service before anything changes.
    */
-  register(form: string, body: unknown, vet: (service: Service) => void = () => {}): Promise<Registered> {
-    return this.#inTurn(async () => {
-      const registration = this.parse(form, body);
-      vet(registration.service);
+  register(form: string, body: unknown, vet?: (registration: Registration) => void): Promise<Registered> {
+    return this.update(() => ({ form, body }), vet);
+  }
+
+  /** Like {@link register}, for a request that depends on the current registration. No other change comes in between. */
+  async update(change: () => RegistrationRequest, vet?: (registration: Registration) => void): Promise<Registered> {
+    const registered = await this.#inTurn(async () => {
+      const request = change();
+      const registration = this.parse(request.form, request.body);
+      vet?.(registration);
       const name = fullName(registration.service);
-      if (!this.#entries.has(name) && this.#entries.size >= REGISTRATIONS_MAX) {
-        throw new Refusal(
-          503,
-          `this agent has reached the limit of ${REGISTRATIONS_MAX} services registered through its API`,
-        );
-      }
-      const entry = this.#entry(registration, { form, body });
-      const replaced = new Set([this.#byAlias.get(entry.alias ?? ''), this.#entries.get(name)]);
-      const taken = entry.checks.find(({ id }) => this.#byCheck.has(id) && !replaced.has(this.#byCheck.get(id)));
-      if (taken !== undefined) throw new Refusal(409, `the check ID "${taken.id}" is already used by another service`);
-      // A new check that begins as passing has its TTL to send the first heartbeat.
-      for (const [i, tracked] of entry.checks.entries()) {
-        if (tracked.check.initiallyUp && !this.#byCheck.has(tracked.id)) {
-          tracked.report(registration.checks[i]!.status ?? 'passing', '', this.#context!.checks.heartbeats);
-        }
-      }
+      const replaced = this.#findReplaced(registration);
+      const entry = this.#entry(registration, request, false);
       if (entry.keep) await this.#save(entry);
-      for (const before of replaced) if (before !== undefined) await this.#remove(before, entry);
-      this.#adopt(entry);
+      for (const before of replaced) if (!entry.keep || fullName(before.service) !== name) await this.#unsave(before);
+      for (const [at, check] of entry.checks.entries()) {
+        const before = this.findCheck(check.id);
+        if (before === check) check.registered = registration.checks[at]!;
+        else if (before !== undefined && (entry.service.consul || (before.hasTtl && check.hasTtl)))
+          check.inherit(before);
+      }
+      this.#replace(replaced, entry);
+      for (const reason of replaced.length === 0 ? (registration.omissions ?? []) : []) {
+        this.#context!.log.warn({ service: name, reason }, 'part of a service definition is not supported');
+      }
       return entry;
     });
+    await this.#hostnames!.pending(registered.service);
+    return registered;
   }
 
   /** Resolves with false if the service is not registered over the API. With `only`, later registrations stay. */
@@ -142,16 +173,15 @@ export class Registrations implements Source {
     return this.#inTurn(async () => {
       const entry = this.#entries.get(service);
       if (entry === undefined || (only !== undefined && entry !== only)) return false;
-      await this.#remove(entry);
+      await this.#unsave(entry);
+      this.#replace([entry]);
       return true;
     });
   }
 
-  /** Records the status of one check with a TTL, or of all of them. */
-  report(service: string, status: CheckStatus, output: string, check?: string): void {
-    for (const tracked of this.#entries.get(service)?.checks ?? []) {
-      if (check === undefined || tracked.id === check) tracked.report(status, output, this.#context!.checks.heartbeats);
-    }
+  /** Records the status of all TTL checks of a service. */
+  report(service: string, status: CheckStatus, output: string): void {
+    for (const check of this.#entries.get(service)?.checks ?? []) check.report(status, output);
   }
 
   #inTurn<T>(change: () => Promise<T>): Promise<T> {
@@ -160,57 +190,62 @@ export class Registrations implements Source {
     return result;
   }
 
-  #entry({ service, alias, checks, keep }: Registration, request: Entry['request']): Entry {
-    if (checks.length > CHECKS_MAX) throw new Refusal(400, `a service is limited to ${CHECKS_MAX} checks`);
-    const firstTtl = checks.find(({ definition }) => definition.ttl !== undefined);
-    const tracked = checks.map((check) => this.#track(service, check, check === firstTtl));
-    return {
-      service: { ...service, checks: tracked.map(({ check }) => check) },
-      alias,
-      checks: tracked,
-      keep,
-      request,
-    };
+  /** Returns the entries with the same store ID or Consul ID. Throws if the registration conflicts with another one. */
+  #findReplaced({ service, checks }: Registration): Entry[] {
+    const holder = this.#entries.get(fullName(service));
+    const [alias, holderAlias] = [service.consul?.id, holder?.service.consul?.id];
+    if (alias !== undefined && holderAlias !== undefined && alias !== holderAlias) {
+      throw new Refusal(
+        409,
+        `the service ${JSON.stringify(holderAlias)} is already stored as ${service.id}; choose a different ID`,
+      );
+    }
+    const replaced = [...new Set([this.#byAlias.get(alias ?? ''), holder])].filter((entry) => entry !== undefined);
+    if (this.#entries.size - replaced.length >= REGISTRATIONS_MAX) {
+      throw new Refusal(
+        503,
+        `this agent has reached the limit of ${REGISTRATIONS_MAX} services from its API and Consul files`,
+      );
+    }
+    const taken = checks.find(({ id }) => this.#byCheck.has(id) && !replaced.includes(this.#byCheck.get(id)!));
+    if (taken !== undefined) throw new Refusal(409, `the check ID "${taken.id}" is already used by another service`);
+    return replaced;
   }
 
-  #track(service: Service, registered: RegisteredCheck, isFirstTtl: boolean): TrackedCheck {
-    const { id, definition, place, deregisterAfterMs } = registered;
-    if (definition.command !== undefined && !this.#options.allowCommands) {
+  #entry({ service, checks, keep }: Registration, request: RegistrationRequest, isRestored: boolean): Entry {
+    if (checks.length > CHECKS_MAX) throw new Refusal(400, `a service is limited to ${CHECKS_MAX} checks`);
+    const tracked = checks.map((check) => this.#track(service, check, isRestored));
+    return { service: { ...service, checks: tracked.map(({ check }) => check) }, checks: tracked, keep, request };
+  }
+
+  #track(service: Service, registered: RegisteredCheck, isRestored: boolean): TrackedCheck {
+    if (registered.definition.command !== undefined && !registered.isFromFile && !this.#options.allowCommands) {
       throw new Refusal(
         403,
         'command checks are disabled for API clients; start the agent with --api-commands, or define the service ' +
           'in a file',
       );
     }
-    const { checks } = this.#context!;
     const name = fullName(service);
-    const { ttl } = definition;
-    // Heartbeats for the service as a whole are recorded under its name.
-    const heartbeat = ttl === undefined ? undefined : isFirstTtl ? name : `${name} ${id}`;
-    let check = makeCheck(definition, { ...service, ...place }, checks);
-    if (heartbeat !== undefined) {
-      check = { ...check, intervalMs: TTL_INTERVAL_MS, probe: checks.heartbeats.probe(heartbeat, ttl!) };
-    }
-    const onResult = (result: TrackedCheck): void => this.#noteResult(name, result);
-    const tracked = new TrackedCheck({ id, kind: kindOf(definition), check, heartbeat, deregisterAfterMs, onResult });
-    const before = this.#byCheck.get(id)?.checks.find((check) => check.id === id);
-    if (before?.key === tracked.key && this.#entries.get(name)?.checks.includes(before)) {
-      // The health monitor goes on running an unchanged check.
-      before.deregisterAfterMs = deregisterAfterMs;
-      return before;
-    }
-    if (before?.hasTtl && before.status !== 'critical') tracked.report(before.status, before.output, checks.heartbeats);
-    return tracked;
+    const onResult = (check: TrackedCheck, hasChanged: boolean): void => this.#noteResult(name, check, hasChanged);
+    const tracked = new TrackedCheck(registered, { service, context: this.#context!.checks, isRestored, onResult });
+    // The health monitor keeps running an unchanged check.
+    return this.#entries.get(name)?.checks.find(({ key }) => key === tracked.key) ?? tracked;
   }
 
-  #noteResult(name: string, tracked: TrackedCheck): void {
+  #noteResult(name: string, tracked: TrackedCheck, hasChanged: boolean): void {
     const entry = this.#entries.get(name);
     if (!entry?.checks.includes(tracked)) return;
-    this.#options.onResult?.();
-    const { deregisterAfterMs = Number.POSITIVE_INFINITY, criticalMs, output: reason } = tracked;
-    if (criticalMs >= deregisterAfterMs) {
-      this.#context!.log.warn({ service: name, reason }, 'service deregistered because its health check kept failing');
-      void this.deregister(name, entry);
+    if (hasChanged) {
+      this.#publish(entry);
+      for (const listener of this.#listeners) listener();
+    }
+    if (tracked.isOverdue) {
+      const fields = { service: name, reason: tracked.output };
+      this.#context!.log.warn(fields, 'service deregistered because its health check kept failing');
+      void this.deregister(name, entry).catch((error) =>
+        this.#context!.log.warn({ service: name, reason: messageOf(error) }, 'cannot deregister the service'),
+      );
     } else if (entry.keep && tracked.hasTtl && passingTtls(entry) !== entry.saved) {
       void this.#inTurn(async () => {
         if (this.#entries.get(name) === entry) await this.#save(entry);
@@ -234,23 +269,51 @@ export class Registrations implements Source {
     }
   }
 
-  #adopt(entry: Entry): void {
-    const name = fullName(entry.service);
-    this.#entries.set(name, entry);
-    if (entry.alias !== undefined) this.#byAlias.set(entry.alias, entry);
-    for (const { id } of entry.checks) this.#byCheck.set(id, entry);
-    this.#sink?.set(`api:${name}`, [entry.service]);
+  async #unsave({ keep, service }: Entry): Promise<void> {
+    try {
+      if (keep) await this.#options.state?.remove(fullName(service));
+    } catch (error) {
+      throw new Refusal(500, `cannot remove the registration from the state directory: ${messageOf(error)}`);
+    }
   }
 
-  /** With `next`, which replaces the entry, what both have in common stays. */
-  async #remove(entry: Entry, next?: Entry): Promise<void> {
-    const name = fullName(entry.service);
-    const replaced = next !== undefined && fullName(next.service) === name;
-    if (entry.keep && !(replaced && next.keep)) await this.#options.state?.remove(name);
+  /** Synchronous, so that nobody sees a replaced service or check as missing. */
+  #replace(replaced: readonly Entry[], entry?: Entry): void {
+    if (entry !== undefined) this.#hostnames!.add(entry.service);
+    for (const before of replaced) this.#drop(before, entry);
+    if (entry !== undefined) this.#adopt(entry);
+    for (const listener of this.#listeners) listener();
+  }
+
+  #drop({ service, checks, forget }: Entry, next: Entry | undefined): void {
+    const name = fullName(service);
+    forget?.();
+    this.#hostnames!.delete(service);
     this.#entries.delete(name);
-    if (entry.alias !== undefined) this.#byAlias.delete(entry.alias);
-    for (const { id } of entry.checks) this.#byCheck.delete(id);
-    if (!replaced) this.#sink?.set(`api:${name}`, []);
+    this.#byAlias.delete(service.consul?.id ?? '');
+    for (const check of checks) {
+      this.#byCheck.delete(check.id);
+      if (!next?.checks.includes(check)) check.close();
+    }
+    if (next === undefined || fullName(next.service) !== name) this.#sink?.set(`api:${name}`, []);
+  }
+
+  #adopt(entry: Entry): void {
+    const { service, checks } = entry;
+    const name = fullName(service);
+    this.#entries.set(name, entry);
+    if (service.consul !== undefined) this.#byAlias.set(service.consul.id, entry);
+    for (const { id } of checks) this.#byCheck.set(id, entry);
+    entry.forget = this.#context!.checks.heartbeats.listen(name, (failure) =>
+      this.report(name, failure === '' ? 'passing' : 'critical', failure),
+    );
+    this.#publish(entry);
+  }
+
+  #publish({ service, checks }: Entry): void {
+    if (this.#hostnames!.pending(service) !== undefined) return;
+    const consul = service.consul && { ...service.consul, checks: checks.map((check) => check.published) };
+    this.#sink?.set(`api:${fullName(service)}`, [this.#hostnames!.apply(consul ? { ...service, consul } : service)]);
   }
 
   async #restore(log: Logger): Promise<void> {
@@ -266,27 +329,22 @@ export class Registrations implements Source {
       try {
         const form = forms[saved?.form ?? ''];
         if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
-        const entry = this.#entry(form(saved.body, this.#context!, true), saved);
+        const entry = this.#entry(form(saved.body, this.#context!, true), saved, true);
+        await state!.claim(file, fullName(entry.service));
         if (saved.hasDeadlines) entry.saved = saved.passing.join('\n');
         // Version 0.2.0 saved no deadlines, so its passing checks get a full TTL.
         const passing = saved.hasDeadlines ? [] : saved.passing;
         for (const check of entry.checks) {
-          if (passing.includes(check.id)) check.report('passing', '', this.#context!.checks.heartbeats);
+          if (passing.includes(check.id)) check.report('passing', '');
         }
-        this.#adopt(entry);
+        this.#replace([], entry);
       } catch (error) {
         log.error({ file, reason: messageOf(error) }, 'cannot restore a registration; register the service again');
         this.#sink?.set(`api:${file}`, [], false);
       }
     }
+    await Promise.all(this.all().flatMap(({ service }) => this.#hostnames!.pending(service) ?? []));
   }
-}
-
-function kindOf({ http, tcp, grpc, ttl }: CheckDefinition): CheckKind {
-  if (ttl !== undefined) return 'ttl';
-  if (http !== undefined) return 'http';
-  if (tcp !== undefined) return 'tcp';
-  return grpc === undefined ? 'script' : 'grpc';
 }
 
 function passingTtls({ checks }: Registered): string {

@@ -2,12 +2,14 @@
  * Routes for programs that register themselves: register, deregister, report a status. They extend the routes for
  * services of operate/http.ts, which also work for the services of this API.
  */
+
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../agent.ts';
 import { fullName } from '../desired.ts';
 import type { Service } from '../service.ts';
 import { readJson } from './body.ts';
 import { Refusal } from './refusal.ts';
+import type { Registration } from './registration.ts';
 import type { Registered, Registrations } from './registrations.ts';
 
 /** Limit on the wait for the store before a change is answered, in milliseconds. */
@@ -40,6 +42,8 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
   app.delete('/services/:name/:id', async (context) => {
     const { name, id } = context.req.param();
     const service = `${name}/${id}`;
+    const registered = registrations.get(service)?.service;
+    if (registered !== undefined && isFromFile(registered)) throw notRemovable(registered);
     await deregister(service, agent, registrations);
     return context.text('ok\n', await settled());
   });
@@ -59,11 +63,14 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
 }
 
 /** Refuses a service whose name and id belong to a service of another source. */
-export function refuseTaken(agent: RunningAgent, registrations: Registrations): (service: Service) => void {
-  return (service) => {
+export function refuseTaken(agent: RunningAgent, registrations: Registrations): (registration: Registration) => void {
+  return ({ service }) => {
     const name = fullName(service);
+    const registered = registrations.get(name)?.service;
+    // Only Consul's API may replace the definition in a file.
+    if (registered !== undefined && (service.consul !== undefined || !isFromFile(registered))) return;
     const holder = agent.services().get(name);
-    if (holder === undefined || registrations.get(name) !== undefined) return;
+    if (holder === undefined) return;
     throw new Refusal(409, `${name} is already defined by ${holder.origin}; choose a different ID`);
   };
 }
@@ -73,10 +80,16 @@ export async function deregister(service: string, agent: RunningAgent, registrat
   if (registrations.get(service) === undefined) {
     const other = agent.services().get(service);
     if (other === undefined) throw new Refusal(404, `service ${service} not found`);
-    throw new Refusal(409, `${service} is defined by ${other.origin} and cannot be removed through the API`);
+    throw notRemovable(other);
   }
   agent.maintain(service, false);
   await registrations.deregister(service);
+}
+
+const isFromFile = ({ origin }: Service): boolean => origin.startsWith('file:');
+
+function notRemovable(service: Service): Refusal {
+  return new Refusal(409, `${fullName(service)} is defined by ${service.origin} and cannot be removed through the API`);
 }
 
 /** The line end is for people at a terminal. */

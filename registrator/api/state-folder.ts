@@ -1,6 +1,6 @@
 /** Keeps registrations across restarts of the agent: one file for each, replaced as a whole. */
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { replaceFile } from '../state/replace-file.ts';
@@ -56,6 +56,11 @@ export class StateFolder {
   /** Resolves when the registration of the service is on disk. */
   async save(service: string, registration: SavedRegistration): Promise<void> {
     await replaceFile(this.#path(service), JSON.stringify(registration));
+  }
+
+  /** Renames a loaded file if an upgrade has changed the ID of its service. */
+  async claim(file: string, service: string): Promise<void> {
+    if (file !== this.#path(service)) await rename(file, this.#path(service));
   }
 
   async remove(service: string): Promise<void> {

@@ -1,85 +1,74 @@
 /** A check of a registered service together with its last result, which callers of the API can read. */
-
 import { messageOf } from '../../lib/host/log.ts';
-import { type Check, type CheckState, CheckWarning, type ProbeState, Verdict } from '../health/check.ts';
-import type { Heartbeats } from '../health/heartbeats.ts';
+import type { CheckResult, CheckStatus } from '../../model/services/check-result.ts';
+import { fullName } from '../desired.ts';
+import { type Check, type CheckState, CheckWarning, type Probe, Verdict } from '../health/check.ts';
+import { type CheckContext, type CheckDefinition, makeCheck } from '../health/definition.ts';
+import { Heartbeats, NO_HEARTBEAT, REPORTED_FAILURE } from '../health/heartbeats.ts';
+import { safeText } from '../reports.ts';
+import type { Service } from '../service.ts';
+import type { RegisteredCheck } from './registration.ts';
 
-export type CheckStatus = 'passing' | 'warning' | 'critical';
-
-/** What a check does: Consul's names. */
-export type CheckKind = 'http' | 'tcp' | 'grpc' | 'script' | 'ttl';
+/** A TTL probe only reads memory, so a short interval costs little. */
+const TTL_INTERVAL_MS = 100;
 
 export interface TrackedOptions {
-  /** Unique on this agent. */
-  readonly id: string;
-  readonly kind: CheckKind;
-  readonly check: Check;
-  /** Called after every result. */
-  readonly onResult: (tracked: TrackedCheck) => void;
-  readonly deregisterAfterMs?: number | undefined;
-  /** For a check with a TTL: the key under which its heartbeats are recorded. */
-  readonly heartbeat?: string | undefined;
+  readonly service: Service;
+  readonly context: CheckContext;
+  /** The registration is from an earlier agent process, so its initial status earns no new TTL. */
+  readonly isRestored: boolean;
+  /** Called after every result. `hasChanged` refers to {@link TrackedCheck.published}. */
+  readonly onResult: (tracked: TrackedCheck, hasChanged: boolean) => void;
 }
 
 export class TrackedCheck {
+  /** Unique on this agent. */
   readonly id: string;
-  readonly kind: CheckKind;
   /** Equal for two checks that do the same. */
   readonly key: string;
-  /** The service is deregistered when the check has been critical for so long. */
-  deregisterAfterMs: number | undefined;
   /** The check to run; it records its results here. */
   readonly check: Check;
-  readonly #heartbeat: string | undefined;
-  readonly #onResult: TrackedOptions['onResult'];
+  /** May be replaced by one with the same {@link key}. */
+  registered: RegisteredCheck;
+  readonly #options: TrackedOptions;
+  /** Its own, so that no heartbeat outlives the check. */
+  readonly #heartbeats = new Heartbeats();
   readonly #verdict: Verdict;
-  #hasResult = false;
-  #warned = false;
+  #results = 0;
+  #isInherited = false;
+  #warned: boolean;
+  #failures = 0;
   #output = '';
+  #publishedOutput = '';
   #criticalSinceMs = performance.now();
+  #decide = (): void => {};
+  /** Resolves with the first result, or when the check is closed. */
+  readonly decided = new Promise<void>((resolve) => {
+    this.#decide = resolve;
+  });
 
-  constructor({ id, kind, check, heartbeat, onResult, deregisterAfterMs }: TrackedOptions) {
-    const { text, details } = check.probe;
+  constructor(registered: RegisteredCheck, options: TrackedOptions) {
+    const { id, definition, place, status } = registered;
+    const { service, context, isRestored } = options;
+    let check = makeCheck(definition, { ...service, ip: service.consul?.hostname ?? service.ip, ...place }, context);
+    if (definition.ttl !== undefined) {
+      const probe = this.#heartbeats.probe(fullName(service), definition.ttl, check.initiallyUp && !isRestored);
+      check = { ...check, intervalMs: TTL_INTERVAL_MS, probe };
+    }
     this.id = id;
-    this.kind = kind;
-    this.deregisterAfterMs = deregisterAfterMs;
-    this.#heartbeat = heartbeat;
-    this.#onResult = onResult;
+    this.registered = registered;
+    this.#options = options;
     this.#verdict = new Verdict(check);
-    const run = async (timeoutMs: number, signal?: AbortSignal): Promise<void> => {
-      try {
-        await check.probe.run(timeoutMs, signal);
-      } catch (error) {
-        // A canceled probe says nothing about the service.
-        if (signal?.aborted) throw error;
-        this.#warned = error instanceof CheckWarning;
-        this.#record(this.#warned, messageOf(error));
-        throw error;
-      }
-      // With a TTL, the last report decides.
-      if (heartbeat === undefined) this.#warned = false;
-      this.#record(true, heartbeat === undefined ? '' : this.#output);
-    };
-    const save = (): ProbeState => ({
-      ...check.probe.save?.(),
-      result: { warning: this.#warned, output: this.#output },
-    });
-    const restore = (state: CheckState): void => {
-      check.probe.restore?.(state);
-      // A status that was reported to this process is newer.
-      if (this.#hasResult) return;
-      this.#verdict.restore(state.health);
-      this.#warned = state.result?.warning ?? false;
-      this.#output = state.result?.output ?? '';
-    };
-    // Two equal checks of a service are told apart by the id, so that both get results.
-    this.check = { ...check, probe: { ...check.probe, text, details: [id, details], run, save, restore } };
+    this.#warned = status === 'warning';
+    this.check = { ...check, probe: this.#observe(check.probe) };
     this.key = JSON.stringify(this.check);
   }
 
   get status(): CheckStatus {
     if (this.#verdict.health !== 'up') return 'critical';
-    return this.#warned ? 'warning' : 'passing';
+    return this.#warned || this.#failures >= (this.registered.warnAfter ?? Number.POSITIVE_INFINITY)
+      ? 'warning'
+      : 'passing';
   }
 
   /** Why the last probe failed, or the text of the last report; empty if it passed. */
@@ -87,29 +76,108 @@ export class TrackedCheck {
     return this.#output;
   }
 
-  /** Whether callers report the status of this check. */
-  get hasTtl(): boolean {
-    return this.#heartbeat !== undefined;
+  get result(): CheckResult {
+    const { id, name = `Service '${this.#options.service.name}' check`, notes = '', definition } = this.registered;
+    return { id, name, status: this.status, notes, output: this.#output, type: typeOf(definition) };
   }
 
-  /** Milliseconds since the check last passed, or since it was created; 0 while it passes. */
-  get criticalMs(): number {
-    return this.status === 'critical' ? performance.now() - this.#criticalSinceMs : 0;
+  /** Has the first output of the current status, so that changing output causes no write. */
+  get published(): CheckResult {
+    return { ...this.result, output: this.#publishedOutput };
+  }
+
+  /** Whether callers report the status of this check. */
+  get hasTtl(): boolean {
+    return this.registered.definition.ttl !== undefined;
+  }
+
+  /** Whether the check has been critical for so long that its service must be deregistered. */
+  get isOverdue(): boolean {
+    const { deregisterAfterMs = Number.POSITIVE_INFINITY } = this.registered;
+    return this.status === 'critical' && performance.now() - this.#criticalSinceMs >= deregisterAfterMs;
   }
 
   /** Records a status that the service has reported itself. Has no effect on checks without a TTL. */
-  report(status: CheckStatus, output: string, heartbeats: Heartbeats): void {
-    if (this.#heartbeat === undefined) return;
-    heartbeats.beat(this.#heartbeat, status === 'critical' ? output || 'the service reported a failure' : '');
-    this.#warned = status === 'warning';
-    this.#record(status !== 'critical', output);
+  report(status: CheckStatus, output: string): void {
+    if (!this.hasTtl) return;
+    this.#heartbeats.beat(fullName(this.#options.service), status === 'critical' ? output || REPORTED_FAILURE : '');
+    this.#record(status, output);
   }
 
-  #record(passed: boolean, output: string): void {
-    const changed = this.#verdict.count(passed);
-    this.#hasResult = true;
-    this.#output = output;
-    if (changed && !passed) this.#criticalSinceMs = performance.now();
-    this.#onResult(this);
+  /** A redefined check keeps its status until its first result, as in Consul. */
+  inherit(before: TrackedCheck): void {
+    if (this.hasTtl) this.report(before.status, before.output);
+    else {
+      this.#adopt(before.#verdict.health, before.status === 'warning', before.output);
+      this.#isInherited = true;
+    }
   }
+
+  close(): void {
+    this.#decide();
+  }
+
+  #observe(probe: Probe): Probe {
+    return {
+      ...probe,
+      // Two equal checks of a service are told apart by the ID, so that both get results.
+      details: [this.id, probe.details],
+      run: (timeoutMs, signal) => this.#run(probe, timeoutMs, signal),
+      inheritedHealth: () => (this.#isInherited ? this.#verdict.health : undefined),
+      save: () => ({ ...probe.save?.(), result: { warning: this.#warned, output: this.#output } }),
+      restore: (state) => {
+        probe.restore?.(state);
+        // A status that was reported to this process is newer.
+        if (this.#results > 0) return;
+        this.#adopt(state.health, state.result?.warning ?? false, state.result?.output ?? '');
+        // The health monitor is still starting this check.
+        queueMicrotask(() => this.#options.onResult(this, true));
+      },
+    };
+  }
+
+  async #run(probe: Probe, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const results = this.#results;
+    // A canceled probe says nothing about the service, and a heartbeat that arrived meanwhile is newer.
+    const isCurrent = (): boolean => !signal?.aborted && results === this.#results;
+    try {
+      await probe.run(timeoutMs, signal);
+    } catch (error) {
+      const output = messageOf(error);
+      if (isCurrent()) this.#record(error instanceof CheckWarning ? 'warning' : 'critical', output);
+      throw error;
+    }
+    if (!isCurrent()) return;
+    if (this.hasTtl) this.#record(this.#warned ? 'warning' : 'passing', this.#output);
+    else this.#record('passing', '');
+  }
+
+  #adopt(health: CheckState['health'], warned: boolean, output: string): void {
+    this.#verdict.restore(health);
+    this.#warned = warned;
+    this.#output = output;
+    this.#publishedOutput = safeText(output);
+  }
+
+  #record(result: CheckStatus, output: string): void {
+    const [status, publishedOutput] = [this.status, this.#publishedOutput];
+    const hasFailed = result === 'critical';
+    if (this.#verdict.count(!hasFailed) && hasFailed) this.#criticalSinceMs = performance.now();
+    if (!hasFailed) this.#warned = result === 'warning';
+    this.#failures = hasFailed ? this.#failures + 1 : 0;
+    this.#results++;
+    this.#decide();
+    // Consul's clients expect only the text that they have sent.
+    const isPlaceholder =
+      this.#options.service.consul !== undefined && [NO_HEARTBEAT, REPORTED_FAILURE].includes(output);
+    this.#output = isPlaceholder ? '' : output.slice(0, this.registered.outputCharsMax);
+    const isFirstOutput = publishedOutput === '' && this.#output !== '' && result === status;
+    if (this.status !== status || isFirstOutput) this.#publishedOutput = safeText(this.#output);
+    this.#options.onResult(this, this.status !== status || this.#publishedOutput !== publishedOutput);
+  }
+}
+
+/** Consul's name for what a check does. */
+function typeOf(definition: CheckDefinition): string {
+  return (['ttl', 'http', 'tcp', 'grpc'] as const).find((type) => definition[type] !== undefined) ?? 'script';
 }

@@ -18,6 +18,7 @@ import { Catalog, type CatalogStore } from '../catalog/catalog.ts';
 import { NodeDirectory } from '../catalog/nodes.ts';
 import { Callers } from '../consul/access/callers.ts';
 import { guardRoutes } from '../consul/access/guard.ts';
+import { localChecks } from '../consul/agent/local-checks.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
 import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
 import { discoveryRoutes } from '../consul/discovery.ts';
@@ -185,12 +186,12 @@ function checkFlags(
 function makeKv(
   { consulKv: prefix, consulKvWrites: anyoneWrites = false }: ServerFlags,
   { hostname: node }: AgentOptions,
-  { store, log }: ServerParts,
+  { store, api, log }: ServerParts,
   waits: Waits,
   callers: Callers,
 ): OpenedKv | undefined {
   if (prefix === undefined || store === undefined) return undefined;
-  return openKv(store, { prefix, node, anyoneWrites, callers, log, waits });
+  return openKv(store, { prefix, node, anyoneWrites, callers, log, waits, ...(api && { checks: localChecks(api) }) });
 }
 
 /** The catalog merges the first `json` layout and the first `address` layout. */

@@ -2,6 +2,7 @@
  * `roster registrator`: registers the services of this host until it is stopped, or only once with `--once` or
  * `--dry-run`.
  */
+
 import { type Command, Option } from 'commander';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -13,6 +14,7 @@ import { aborted } from '../../lib/host/wait.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent.ts';
 import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
+import { DIALECTS, type Dialect } from '../files/dialect.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../metadata/naming.ts';
 import { readOverrides, watchOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
@@ -34,6 +36,7 @@ import { each, hostOrDomain, listenAddress, percentage, stopPolicy, wholeNumber 
 export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags {
   docker: string | boolean;
   files?: string;
+  filesFormat?: Dialect;
   internal?: boolean;
   explicit?: boolean;
   include?: ContainerFilter[];
@@ -54,6 +57,13 @@ export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags {
   dryRun?: boolean;
 }
 
+export function filesFormatOption(): Option {
+  return new Option(
+    '--files-format <format>',
+    'format of JSON files that are valid in both (default: consul in a directory named consul.d, otherwise native)',
+  ).choices(DIALECTS);
+}
+
 export function addAgentFlags(command: Command): Command {
   return addApiFlags(command)
     .optionsGroup('Sources:')
@@ -63,7 +73,8 @@ export function addAgentFlags(command: Command): Command {
     )
     .option('--no-docker', 'do not register containers')
     .option('--swarm', 'also register the published ports of Swarm services; requires a manager node')
-    .option('--files <dir>', 'directory of service definitions (*.toml, *.yaml, *.yml, *.json)')
+    .option('--files <dir>', 'directory of service definitions (*.toml, *.yaml, *.yml, *.json, *.hcl)')
+    .addOption(filesFormatOption())
     .option('--explicit', 'register only containers that set SERVICE_NAME')
     .option(
       '--include <filter>',
@@ -143,6 +154,7 @@ export function agentOptions(flags: AgentFlags, env: Environment, context: CliCo
     allAddresses: flags.allAddresses ?? false,
     taggedAddresses: Object.fromEntries(flags.taggedAddress ?? []),
     explicit: flags.explicit ?? false,
+    filesFormat: flags.filesFormat,
     suffix: flags.portSuffix,
     include: flags.include ?? [],
     exclude: flags.exclude ?? [],
@@ -245,7 +257,6 @@ async function follow(
   const signals = context.signals ?? process;
   const stop = new StopSignals(signals, [RESTART_SIGNAL]);
   const api = sourcesOfApi(flags);
-  const sources = api === undefined ? [] : Object.values(api);
   const client = flags.overrides ? store.client : undefined;
   const overridden = client !== undefined;
   const { registry } = store;
@@ -258,7 +269,7 @@ async function follow(
     ? undefined
     : markers && new NodeReporter(markers, { node, role: 'agent', identity: stateDir ?? '', ttlSeconds, log });
   const agent = await startAgent(
-    { ...options, sources, overridden, stateDir, isTransient: flags.once === true },
+    { ...options, api, overridden, stateDir, isTransient: flags.once === true },
     { registry, records, markers, reporter, log },
   );
   const overrides = client && watchOverrides(client, agent, log);
@@ -272,9 +283,10 @@ async function follow(
   log.info({ layouts: options.layouts?.map(({ root }) => root), docker, files }, 'agent started');
   void agent.ready.then(context.onReady);
   const onHangup = (): void => {
+    void agent.reload();
     log.info(
       {},
-      'SIGHUP ignored: service files are reloaded automatically; to change other settings, stop the agent with SIGUSR2 and start it again',
+      'SIGHUP: reloading service files; to change other settings, stop the agent with SIGUSR2 and start it again',
     );
   };
   // Service managers send SIGHUP to reload the settings. In a terminal it means that the terminal is gone.

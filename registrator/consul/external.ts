@@ -18,7 +18,8 @@ import { withPermittedLayouts } from '../write/permitted-layouts.ts';
 import type { Callers } from './access/callers.ts';
 import { serviceAccesses } from './access/service-keys.ts';
 import { nodeOf } from './catalog-views.ts';
-import { consulForm, plainFields } from './form.ts';
+import { consulForm } from './definition/form.ts';
+import { plainFields } from './definition/schema.ts';
 import { consulJson, DATACENTER } from './views.ts';
 
 /** Limit on the wait until this agent's own copy shows a change, in milliseconds. */

@@ -18,6 +18,7 @@ const CHANGES = [
   '/agent/service/:word{deregister|maintenance}/*',
   '/agent/check/*',
   '/agent/maintenance',
+  '/agent/reload',
 ];
 
 export function consulRoutes(
@@ -26,7 +27,7 @@ export function consulRoutes(
   { waits, hasLeader }: Pick<AgentParts, 'waits' | 'hasLeader'>,
 ): Hono {
   const app = new Hono().basePath('/v1');
-  const parts = { agent, ...sources, services: new LocalServices(agent, sources.registrations), waits, hasLeader };
+  const parts = { agent, ...sources, services: new LocalServices(agent, sources), waits, hasLeader };
   app.onError((error, context) => {
     if (error instanceof Refusal) return context.text(error.message, error.status);
     throw error;

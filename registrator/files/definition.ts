@@ -1,5 +1,5 @@
 /**
- * Validates one service of a definition file. Field names of Consul's service definitions are accepted, too. Every
+ * Validates one service of a native definition. Field names of Consul's service definitions are accepted, too. Every
  * error names the field; unknown fields are errors, because a misspelled `check` must not go unnoticed.
  */
 
@@ -31,18 +31,18 @@ const FIELD_ALIASES: Readonly<Record<string, string>> = {
   grpc_use_tls: 'tls',
   tcp_use_tls: 'tls',
 };
-/** Consul's fields that have no effect here. */
-const FIELDS_IGNORED = new Set([
+/** Consul's fields that only describe something. */
+const FIELDS_IGNORED = new Set(['check_id', 'notes', 'service_id']);
+/** Consul's fields that native definitions accept for compatibility, with a warning. */
+const FIELDS_INEFFECTIVE = new Set([
   'enable_tag_override',
   'kind',
   'token',
   'weights',
-  'check_id',
-  'notes',
-  'service_id',
   'failures_before_warning',
   'deregister_critical_service_after',
 ]);
+
 /** Numbers and switches from YAML are read as text, because YAML's own conversion would change `1.10` and `no`. */
 const fromText = (value: unknown): unknown => {
   if (typeof value !== 'string') return value;
@@ -213,28 +213,30 @@ export class DefinitionError extends Error {
  * Validates one service. Errors refer to it as `path`.
  * @throws DefinitionError
  */
-export function readService(data: unknown, path: string): ServiceDefinition {
-  const result = service.safeParse(withOwnNames(data, path));
+export function readService(data: unknown, path: string, warnings: string[] = []): ServiceDefinition {
+  const result = service.safeParse(withOwnNames(data, path, warnings));
   if (result.success) return result.data;
   throw new DefinitionError(result.error.issues.flatMap((issue) => issueLines(issue, path)).join('\n'));
 }
 
 /** Returns the object with Roster's field names. Accepts any case and Consul's names, also in checks. */
-function withOwnNames(data: unknown, path: string): unknown {
-  if (Array.isArray(data)) return data.map((item, at) => withOwnNames(item, `${path}[${at}]`));
+function withOwnNames(data: unknown, path: string, warnings: string[]): unknown {
+  if (Array.isArray(data)) return data.map((item, at) => withOwnNames(item, `${path}[${at}]`, warnings));
   if (typeof data !== 'object' || data === null) return data;
   const fields: Record<string, unknown> = {};
   let consul = false;
   for (const [written, value] of Object.entries(data)) {
     const words = written.replace(/([a-z])([A-Z])/g, '$1_$2').replace(/([A-Z])([A-Z][a-z])/g, '$1_$2');
     const snake = words.toLowerCase();
-    if (FIELDS_IGNORED.has(snake) || FIELDS_IGNORED.has(written)) continue;
+    if (FIELDS_INEFFECTIVE.has(snake) && value)
+      warnings.push(`${path}.${written}: has no effect in a native definition`);
+    if (FIELDS_IGNORED.has(snake) || FIELDS_INEFFECTIVE.has(snake)) continue;
     const name = FIELD_ALIASES[snake] ?? snake;
     // Roster's own checks have `command`, and a path.
     consul ||= snake === 'args' || (snake === 'http' && /^https?:/.test(String(value)));
     if (name in fields)
       throw new DefinitionError(`${path}: "${written}" and another field both set "${name}"; remove one of them`);
-    fields[name] = name === 'check' ? withOwnNames(value, `${path}.check`) : value;
+    fields[name] = name === 'check' ? withOwnNames(value, `${path}.check`, warnings) : value;
   }
   return consul ? { consul, ...fields } : fields;
 }

@@ -1,15 +1,30 @@
-/** Parses definition files in TOML, YAML and JSON, and finds the services in them. */
+/** Parses definition files in TOML, YAML, JSON and HCL, and finds the services in them. */
+
 import { FormatError } from '../../lib/formats/format-error.ts';
-import { formatOf } from '../../lib/formats/format-of.ts';
+import { formatOf, SUFFIXES } from '../../lib/formats/format-of.ts';
+import { parseHcl } from '../../lib/formats/hcl.ts';
 import { parseJson } from '../../lib/formats/json.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
+import { type ConsulFile, readConsulFile } from '../consul/definition/config-file.ts';
+import { describeSettings } from '../consul/definition/settings.ts';
 import { DefinitionError, readService, type ServiceDefinition } from './definition.ts';
+import { type Dialect, detectDialect } from './dialect.ts';
 
 /** Limit on the services in one file. */
 export const FILE_SERVICES_MAX = 1_000;
+export const DEFINITION_SUFFIXES = [...SUFFIXES, '.hcl'];
+
+const isHcl = (name: string): boolean => /\.hcl$/i.test(name);
+export const isDefinitionFile = (name: string): boolean => isHcl(name) || formatOf(name) !== undefined;
 
 export interface Definitions {
+  /** Set for a file in Consul's format, which has no native `services`. */
+  readonly consul?: ConsulFile;
+  /** The file could be in either format. */
+  readonly isAmbiguous?: boolean;
+  /** The fields that have no effect. */
+  readonly warnings: readonly string[];
   readonly services: readonly ServiceDefinition[];
   /** The mistakes in services that are left out, one text for each service. */
   readonly faults: readonly string[];
@@ -19,27 +34,43 @@ export interface Definitions {
  * Parses `text` in the format that the suffix of `fileName` names. An invalid service does not affect the others.
  * @throws DefinitionError if the file as a whole is invalid
  */
-export function parseDefinitions(fileName: string, text: string): Definitions {
-  const found = parseText(fileName, text).flatMap(rawServices);
-  if (found.length > FILE_SERVICES_MAX)
-    throw new DefinitionError(`service: a file is limited to ${FILE_SERVICES_MAX} services; split the file`);
+export function parseDefinitions(fileName: string, text: string, fallback: Dialect = 'native'): Definitions {
+  const documents = parseText(fileName, text);
+  const [data = {}] = documents;
+  const detected = formatOf(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
+  if ((detected ?? fallback) === 'native') return { ...readNative(documents), isAmbiguous: detected === undefined };
+  const { consul, faults } = readConsulFile(data);
+  checkCount(consul.services);
+  return { services: [], consul, faults, warnings: describeSettings(consul.settings) };
+}
+
+function checkCount({ length }: readonly unknown[]): void {
+  if (length <= FILE_SERVICES_MAX) return;
+  throw new DefinitionError(`service: a file is limited to ${FILE_SERVICES_MAX} services; split the file`);
+}
+
+function readNative(documents: readonly unknown[]): Definitions {
+  const found = documents.flatMap(rawServices);
+  checkCount(found);
+  const warnings: string[] = [];
   const services: ServiceDefinition[] = [];
   const faults: string[] = [];
   for (const [i, data] of found.entries()) {
     try {
-      services.push(readService(data, `service[${i}]`));
+      services.push(readService(data, `service[${i}]`, warnings));
     } catch (error) {
       if (!(error instanceof DefinitionError)) throw error;
       faults.push(error.message);
     }
   }
-  return { services, faults };
+  return { services, faults, warnings };
 }
 
 /** Returns the documents of a file. YAML may have several, and an empty file has none. */
 function parseText(fileName: string, text: string): unknown[] {
   if (text.trim() === '') return [];
   try {
+    if (isHcl(fileName)) return [parseHcl(text)];
     const format = formatOf(fileName);
     if (format === 'toml') return [parseToml(text)];
     if (format === 'json') return [parseJson(text)];

@@ -1,25 +1,23 @@
 /**
- * Reports the services defined in one directory of TOML, YAML and JSON files, and reads the files again when they
+ * Reports the services defined in one directory of definition files, and reads the files again when they
  * change. A mistake in a file never removes a registered service.
  */
 import type { Stats } from 'node:fs';
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
-import { decodeText } from '../../core/util/decode-text.ts';
-import { formatOf, SUFFIXES } from '../../lib/formats/format-of.ts';
+import { formatOf } from '../../lib/formats/format-of.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import type { FileDefinitions } from '../consul/agent/file-definitions.ts';
+import type { ConsulFile, FileProblem } from '../consul/definition/config-file.ts';
 import { type CheckContext, makeCheck } from '../health/definition.ts';
 import type { Service } from '../service.ts';
 import type { Sink, Source } from '../source.ts';
-import { serviceOf } from './defined-service.ts';
-import { DefinitionError, type ServiceDefinition } from './definition.ts';
-import { parseDefinitions } from './format.ts';
+import type { ServiceDefinition } from './definition.ts';
+import { type Dialect, defaultDialect } from './dialect.ts';
+import { DEFINITION_SUFFIXES, type Definitions, isDefinitionFile, parseDefinitions } from './format.ts';
+import { FILES_MAX, readDefinitionText, resolveDefinitions } from './read.ts';
 
-/** Limit on the size of a definition file. */
-export const FILE_BYTES_MAX = 1024 * 1024;
-/** Limit on the definition files in the directory. The first ones in name order are read. */
-export const FILES_MAX = 1_000;
 /**
  * Editors write in steps, so a file is read only when it is this old, and its services are removed only when it has
  * been missing for this long.
@@ -40,12 +38,18 @@ export interface FileSourceOptions {
   ip: () => string | undefined;
   tags: readonly string[];
   checks: CheckContext;
+  /** The format of JSON files that could be in either. */
+  dialect?: Dialect | undefined;
+  /** Registers the files in Consul's format. */
+  consul: Pick<FileDefinitions, 'apply' | 'decided' | 'invalidate'>;
 }
 
 interface KnownFile {
   /** mtime, size and inode of the last version that was read, valid or not. */
   stamp: string;
   services: readonly Service[];
+  consul?: ConsulFile | undefined;
+  faults: readonly string[];
   goneSinceMs: number | undefined;
 }
 
@@ -64,6 +68,11 @@ export class FileSource implements Source {
   #closed = false;
   #ready = false;
   #trouble = '';
+  /** The Consul files have changed since they were last applied. */
+  #isDirty = true;
+  #mergeErrors: readonly FileProblem[] = [];
+  /** The reloads that wait for the next scan. */
+  readonly #reloads: (() => void)[] = [];
   #rescanMs = RESCAN_MS;
 
   constructor(options: FileSourceOptions, log: Logger) {
@@ -77,6 +86,21 @@ export class FileSource implements Source {
     this.#watcher.on('all', () => this.#scan());
     this.#watcher.on('error', (error) => this.#unwatched(error));
     this.#scan();
+  }
+
+  get errors(): string[] {
+    const { folder } = this.#options;
+    return [
+      ...(this.#trouble === '' ? [] : [`${folder}: ${this.#trouble}`]),
+      ...[...this.#files].flatMap(([name, { faults }]) => faults.map((reason) => `${join(folder, name)}: ${reason}`)),
+      ...this.#mergeErrors.map(({ file, reason }) => `${file}: ${reason}`),
+    ];
+  }
+
+  reload(): Promise<void> {
+    const reloaded = new Promise<void>((resolve) => this.#reloads.push(resolve));
+    this.#scan();
+    return reloaded;
   }
 
   #unwatched(error: unknown): void {
@@ -132,17 +156,40 @@ export class FileSource implements Source {
   }
 
   async #scanFolder(): Promise<void> {
+    const reloads = this.#reloads.splice(0);
+    // A reload says that the files are complete.
+    const isForced = reloads.length > 0;
     const names = await this.#list();
-    if (names === undefined) return;
+    if (names !== undefined) await this.#read(names, isForced);
+    for (const resolve of reloads) resolve();
+  }
+
+  async #read(names: readonly string[], isForced: boolean): Promise<void> {
     let settled = true;
-    for (const name of names) settled = (await this.#look(name)) && settled;
-    for (const [name, file] of this.#files) if (!names.includes(name)) settled = this.#missing(name, file) && settled;
-    if (this.#closed) return;
-    if (!settled) this.#scanIn(SETTLE_MS);
-    else if (!this.#ready) {
-      this.#ready = true;
-      this.#sink?.ready();
+    for (const name of names) settled = (await this.#look(name, isForced)) && settled;
+    for (const [name, file] of this.#files) {
+      if (!names.includes(name)) settled = this.#missing(name, file, isForced) && settled;
     }
+    if (this.#closed) return;
+    // A service and its checks can be in different files, so Consul's files are applied together.
+    if (!settled) return this.#scanIn(SETTLE_MS);
+    if (isForced) this.#options.consul.invalidate();
+    if (this.#isDirty) await this.#applyConsulFiles();
+    if (this.#ready) return;
+    this.#ready = true;
+    void this.#options.consul.decided().then(() => this.#sink?.ready());
+  }
+
+  async #applyConsulFiles(): Promise<void> {
+    const { folder, consul } = this.#options;
+    const files = new Map<string, ConsulFile>();
+    for (const [name, file] of this.#files) if (file.consul !== undefined) files.set(join(folder, name), file.consul);
+    this.#isDirty = false;
+    const { errors, warnings } = await consul.apply(files);
+    for (const error of errors) this.#log.error(error, 'definition skipped; any previous registration is kept');
+    for (const warning of warnings) this.#log.warn(warning, 'duplicate definition');
+    if (errors.length + this.#mergeErrors.length > 0) this.#sink?.set(this.#group(''), [], errors.length === 0);
+    this.#mergeErrors = errors;
   }
 
   async #list(): Promise<string[] | undefined> {
@@ -150,8 +197,8 @@ export class FileSource implements Source {
     try {
       const entries = await readdir(folder);
       const visible = entries.filter((name) => !name.startsWith('.'));
-      const names = visible.filter((name) => formatOf(name) !== undefined).sort();
-      this.#sayLeftAlone(visible.filter((name) => formatOf(name) === undefined));
+      const names = visible.filter(isDefinitionFile).sort();
+      this.#sayLeftAlone(visible.filter((name) => !isDefinitionFile(name)));
       const excess = names.length > FILES_MAX ? `more than ${FILES_MAX} files` : '';
       this.#say(excess, `too many service files; loading only the first ${FILES_MAX} in name order; merge some files`);
       return names.slice(0, FILES_MAX);
@@ -166,7 +213,10 @@ export class FileSource implements Source {
     for (const name of names) {
       if (this.#leftAlone.has(name)) continue;
       const file = join(this.#options.folder, name);
-      this.#log.info({ file }, `file skipped: service file names must end with one of ${SUFFIXES.join(', ')}`);
+      this.#log.info(
+        { file },
+        `file skipped: service file names must end with one of ${DEFINITION_SUFFIXES.join(', ')}`,
+      );
     }
     this.#leftAlone = new Set(names);
   }
@@ -180,7 +230,7 @@ export class FileSource implements Source {
   }
 
   /** Reads a file if it has changed. Returns false if it may be incomplete and must be read again soon. */
-  async #look(name: string): Promise<boolean> {
+  async #look(name: string, isForced: boolean): Promise<boolean> {
     const path = join(this.#options.folder, name);
     let stats: Stats;
     try {
@@ -192,26 +242,25 @@ export class FileSource implements Source {
     const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}`;
     const known = this.#files.get(name);
     if (known !== undefined) known.goneSinceMs = undefined;
-    if (known?.stamp === stamp) return true;
+    if (known?.stamp === stamp && !isForced) return true;
     // Round down to whole milliseconds, like the clock. Otherwise a file written in this millisecond would seem to be
     // from the future, and its age would be unknown.
-    const ageMs = Date.now() - Math.floor(Math.max(stats.mtimeMs, stats.ctimeMs));
+    const ageMs = isForced ? Number.POSITIVE_INFINITY : Date.now() - Math.floor(Math.max(stats.mtimeMs, stats.ctimeMs));
     if (ageMs >= 0 && ageMs < SETTLE_MS) return false;
-    const file = known ?? { stamp: '', services: [], goneSinceMs: undefined };
+    const file: KnownFile = known ?? { stamp: '', services: [], faults: [], goneSinceMs: undefined };
     this.#files.set(name, file);
     const mayGrow = ageMs >= 0 && ageMs < UNFINISHED_MS;
     try {
-      if (stats.size > FILE_BYTES_MAX)
-        throw new DefinitionError(`the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`);
-      const text = decodeText(await readFile(path));
+      const text = await readDefinitionText(path);
       if (mayGrow && looksCutOff(name, text)) return false;
-      const { services: definitions, faults } = parseDefinitions(name, text);
-      if (mayGrow && (faults.length > 0 || (definitions.length === 0 && file.services.length > 0))) return false;
-      const services = this.#resolve(definitions, path);
-      if (!this.#closed) this.#adopt(name, file, services, faults);
+      const found = parseDefinitions(name, text, this.#options.dialect ?? defaultDialect(this.#options.folder));
+      if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
+        return false;
+      if (!this.#closed) this.#adopt(name, file, found);
     } catch (error) {
       if (mayGrow) return false;
-      const kept = file.services.length;
+      const kept = countDefinitions(file);
+      file.faults = [messageOf(error)];
       this.#log.error(
         { file: path, reason: messageOf(error), kept },
         'invalid service file; keeping its existing registrations',
@@ -223,10 +272,11 @@ export class FileSource implements Source {
   }
 
   /** Removes the services of a missing file. Returns false while the file may still be replaced. */
-  #missing(name: string, file: KnownFile): boolean {
+  #missing(name: string, file: KnownFile, isForced: boolean): boolean {
     file.goneSinceMs ??= Date.now();
-    if (Date.now() - file.goneSinceMs < SETTLE_MS) return false;
+    if (!isForced && Date.now() - file.goneSinceMs < SETTLE_MS) return false;
     this.#files.delete(name);
+    this.#isDirty ||= file.consul !== undefined;
     this.#sink?.set(this.#group(name), []);
     this.#log.info({ file: join(this.#options.folder, name) }, 'service file removed');
     return true;
@@ -238,24 +288,21 @@ export class FileSource implements Source {
 
   #resolve(definitions: readonly ServiceDefinition[], path: string): Service[] {
     const { hostname, tags, ip: ownAddress } = this.#options;
-    const seen = new Set<string>();
-    return definitions.map((definition, i) => {
-      const service = serviceOf(definition, `service[${i}]`, `file:${path}`, { hostname, tags, ownAddress });
-      const { name, id } = service;
-      if (seen.has(`${name}/${id}`)) {
-        throw new DefinitionError(
-          `service[${i}].id: duplicate ID "${id}" for service "${name}"; give each instance a unique ID`,
-        );
-      }
-      seen.add(`${name}/${id}`);
-      const checks = (definition.check ?? []).map((check) => makeCheck(check, service, this.#options.checks));
+    return resolveDefinitions(definitions, path, { hostname, tags, ownAddress }).map((service, at) => {
+      const checks = (definitions[at]!.check ?? []).map((check) => makeCheck(check, service, this.#options.checks));
       return checks.length === 0 ? service : { ...service, checks };
     });
   }
 
   /** Replaces the services of a file. If the file has mistakes, services that it defined before are kept. */
-  #adopt(name: string, file: KnownFile, services: readonly Service[], faults: readonly string[]): void {
+  #adopt(name: string, file: KnownFile, found: Definitions): void {
     const path = join(this.#options.folder, name);
+    const { consul, faults, warnings } = found;
+    const services = this.#resolve(found.services, path);
+    this.#isDirty ||= (consul ?? file.consul) !== undefined;
+    file.consul = faults.length === 0 ? consul : keepPrevious(file.consul, consul);
+    file.faults = faults;
+    for (const reason of warnings) this.#log.warn({ file: path, reason }, 'part of a service file has no effect');
     const defined = new Set(services.map((service) => `${service.name}/${service.id}`));
     const kept = faults.length === 0 ? [] : file.services.filter((old) => !defined.has(`${old.name}/${old.id}`));
     file.services = [...services, ...kept];
@@ -268,11 +315,31 @@ export class FileSource implements Source {
         'keeping a previous registration until the file is valid again',
       );
     }
-    this.#log.info({ file: path, services: file.services.length }, 'service file loaded');
+    this.#log.info(
+      { file: path, format: consul ? 'consul' : 'native', services: (file.consul ?? file).services.length },
+      'service file loaded',
+    );
   }
+}
+
+function countDefinitions({ services, consul }: KnownFile | Definitions): number {
+  return services.length + (consul === undefined ? 0 : consul.services.length + consul.checks.length);
+}
+
+/** Adds the previous definitions that a file with errors no longer has. */
+function keepPrevious(before: ConsulFile | undefined, now: ConsulFile | undefined): ConsulFile | undefined {
+  if (before === undefined || now === undefined) return now ?? before;
+  const merge = <T extends { id: string }>(...all: T[]): T[] => [
+    ...new Map(all.map((each) => [each.id, each])).values(),
+  ];
+  return {
+    ...now,
+    services: merge(...before.services, ...now.services),
+    checks: merge(...before.checks, ...now.checks),
+  };
 }
 
 /** TOML and YAML have no end mark, so a file whose last line has no line end may be incomplete. */
 function looksCutOff(name: string, text: string): boolean {
-  return text !== '' && !text.endsWith('\n') && formatOf(name) !== 'json';
+  return text !== '' && !text.endsWith('\n') && ['toml', 'yaml'].includes(formatOf(name) ?? '');
 }

@@ -15,6 +15,8 @@ export interface Probe {
   run(timeoutMs: number, signal?: AbortSignal): Promise<void>;
   /** Calls `listener` when there is news, so that nobody waits for the next run. Returns a function that ends this. */
   onNews?(listener: () => void): () => void;
+  /** Returns the health of the check that this one replaces, which holds until the results say otherwise. */
+  inheritedHealth?(): Health | undefined;
   /** Returns what the probe itself remembers between runs. */
   save?(): ProbeState;
   /** Called before the first run, with the state of this check in the previous agent process. */

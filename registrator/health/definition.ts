@@ -33,6 +33,7 @@ export interface CheckDefinition {
   readonly disable_redirects?: boolean | undefined;
   readonly method?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly body?: string | undefined;
   readonly interval?: number | undefined;
   readonly timeout?: number | undefined;
   readonly rise?: number | undefined;
@@ -92,7 +93,10 @@ function probeOf(definition: CheckDefinition, place: CheckedPlace, context: Chec
     const warns = consul && chosen === undefined;
     const accepts = chosen ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
     const redirectsMax = warns && !stays ? CONSUL_REDIRECTS_MAX : 0;
-    return httpProbe({ url, method, headers, ...choice, accepts, warns, redirectsMax }, context.resolve);
+    return httpProbe(
+      { url, method, headers, body: definition.body, ...choice, accepts, warns, redirectsMax },
+      context.resolve,
+    );
   }
   if (command !== undefined) return commandProbe(command, consul);
   if (ttl !== undefined) {

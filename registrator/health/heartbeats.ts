@@ -4,16 +4,18 @@ import type { Heartbeat, Probe } from './check.ts';
 
 /** Limit on the services whose last heartbeat is kept. The oldest heartbeat is dropped first. */
 export const HEARTBEATS_MAX = 10_000;
+export const NO_HEARTBEAT = 'no heartbeat yet';
+export const REPORTED_FAILURE = 'the service reported a failure';
 
 export class Heartbeats {
   readonly #last = new Map<string, Heartbeat>();
   /** By service. */
-  readonly #listeners = new Map<string, Set<() => void>>();
+  readonly #listeners = new Map<string, Set<(failure: string) => void>>();
 
   /** Records a heartbeat of the service `name/id`; `failure` is the reason if it is not healthy. */
   beat(service: string, failure = ''): void {
     this.#record(service, { atMs: monotonicMs(), failure });
-    for (const listener of this.#listeners.get(service) ?? []) listener();
+    for (const listener of this.#listeners.get(service) ?? []) listener(failure);
   }
 
   /**
@@ -27,11 +29,11 @@ export class Heartbeats {
       run: async () => {
         if (initiallyUp) first ??= { atMs: monotonicMs(), failure: '' };
         const last = this.#last.get(service) ?? first;
-        if (last === undefined) throw new Error('no heartbeat yet');
+        if (last === undefined) throw new Error(NO_HEARTBEAT);
         if (last.failure !== '') throw new Error(last.failure);
         if (monotonicMs() - last.atMs > ttlMs) throw new Error(`no heartbeat for ${ttlMs} ms`);
       },
-      onNews: (listener) => this.#listen(service, listener),
+      onNews: (listener) => this.listen(service, listener),
       save: () => ({ heartbeat: this.#last.get(service) ?? first }),
       restore: ({ heartbeat }) => {
         if (heartbeat !== undefined && !this.#last.has(service)) this.#record(service, heartbeat);
@@ -46,7 +48,8 @@ export class Heartbeats {
     if (this.#last.size > HEARTBEATS_MAX) this.#last.delete(oldest!);
   }
 
-  #listen(service: string, listener: () => void): () => void {
+  /** Calls `listener` for each heartbeat of the service, until the returned function is called. */
+  listen(service: string, listener: (failure: string) => void): () => void {
     const listeners = this.#listeners.get(service) ?? new Set();
     this.#listeners.set(service, listeners.add(listener));
     return () => {

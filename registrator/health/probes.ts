@@ -22,6 +22,7 @@ export interface HttpTarget extends TlsChoice {
   readonly url: string;
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
   readonly accepts: StatusRanges;
   /** 429 is only a warning. */
   readonly warns?: boolean;
@@ -93,10 +94,10 @@ export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
   return {
     text: `${method} ${url}${choiceText(target)}${statuses}`,
     title: `${method} ${withoutSecrets(url)}`,
-    details: warns ? [target.headers, redirectsMax] : target.headers,
+    details: warns ? [target.headers, redirectsMax, target.body] : target.headers,
     async run(timeoutMs) {
       const signal = AbortSignal.timeout(timeoutMs);
-      let step: HttpStep = { url, method, headers: target.headers };
+      let step: HttpStep = { url, method, headers: target.headers, body: target.body };
       for (let redirects = 0; ; redirects++) {
         const { status, location } = await send(step, target, resolve, signal).catch((error) => {
           throw signal.aborted ? new Error(`no response within ${timeoutMs} ms`) : error;
@@ -126,6 +127,7 @@ interface HttpStep {
   readonly url: string;
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | undefined;
 }
 
 /** Returns the request that a redirect asks for, or undefined if the response is none. */
@@ -138,12 +140,12 @@ function redirected(step: HttpStep, status: number, location: string | undefined
   const method = status >= 307 || step.method === 'HEAD' ? step.method : 'GET';
   // Headers may be secrets of the first server.
   const headers = url.host === new URL(step.url).host ? step.headers : {};
-  return { url: url.href, method, headers };
+  return { url: url.href, method, headers, body: status >= 307 ? step.body : undefined };
 }
 
 /** Sends one request, and resolves with the status of the response and where it leads. */
 async function send(
-  { url, method, headers }: HttpStep,
+  { url, method, headers, body }: HttpStep,
   { skipVerify, serverName }: TlsChoice,
   resolve: Resolver,
   signal: AbortSignal,
@@ -152,7 +154,12 @@ async function send(
   const dial = dialOptions(await resolve(host));
   const options = {
     method,
-    headers: { 'user-agent': 'roster-check', connection: 'close', ...headers },
+    headers: {
+      'user-agent': 'roster-check',
+      connection: 'close',
+      ...(body && { 'content-length': Buffer.byteLength(body) }),
+      ...headers,
+    },
     signal,
     agent: false,
     ...dial,
@@ -166,7 +173,7 @@ async function send(
       response.destroy();
       done({ status: response.statusCode ?? 0, location: response.headers.location });
     });
-    request.end();
+    request.end(body);
   });
 }
 

@@ -46,7 +46,9 @@ export class RunningCheck {
     this.#onChange = onChange;
     this.#verdict = new Verdict(check);
     this.#probesNeeded = check.rise;
+    const inherited = check.probe.inheritedHealth?.();
     if (saved !== undefined) this.#restore(saved);
+    else if (inherited !== undefined) this.#verdict.restore(inherited === 'up' ? 'up' : 'starting');
     void this.#probe();
     this.#forget = check.probe.onNews?.(() => {
       onNews?.();

@@ -2,6 +2,7 @@
  * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They need no token by
  * default, so the default address is loopback.
  */
+
 import { Hono } from 'hono';
 import { describeHolds, formatHoldMetrics, type HoldStatus } from '../../client/holds/report.ts';
 import {
@@ -12,6 +13,7 @@ import {
   reportHealth,
 } from '../../client/mirror/report.ts';
 import type { RunningAgent } from '../agent.ts';
+import { REPORTED_FAILURE } from '../health/heartbeats.ts';
 import { agentMetrics, type ServerCounts } from './metrics.ts';
 
 /** Limit on the reason in a heartbeat, in characters. */
@@ -42,7 +44,9 @@ export function endpoints(
   });
   app.get('/ready', (context) => {
     const { trouble } = agent.writes;
-    if (ready && trouble === '') return context.text('ready\n');
+    const { length: errors } = agent.definitionErrors();
+    const warning = errors === 0 ? '' : `warning: invalid service definitions: ${errors}; see the agent's log\n`;
+    if (ready && trouble === '') return context.text(`ready\n${warning}`);
     return context.text(`${trouble === '' ? 'not all services are registered yet' : trouble}\n`, 503);
   });
   app.get('/metrics', async (context) => {
@@ -58,7 +62,7 @@ export function endpoints(
     if (!agent.services().has(service)) return context.text(`service ${service} not found\n`, 404);
     const reason = (context.req.query('reason') ?? '').slice(0, REASON_CHARS_MAX);
     if (word === 'maintenance') agent.maintain(service, true);
-    else agent.heartbeat(service, word === 'pass' ? '' : reason || 'the service reported a failure');
+    else agent.heartbeat(service, word === 'pass' ? '' : reason || REPORTED_FAILURE);
     return context.text('ok\n');
   });
   app.delete('/services/:name/:id/maintenance', (context) => {

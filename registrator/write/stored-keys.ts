@@ -2,8 +2,11 @@
  * Tracks the keys in the store that concern this agent: its own, those it wants but another agent holds, and those of a
  * previous run. Only reads from the store.
  */
+
 import type { CallOptions } from '../../client/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { readInstance } from '../../model/services/layout.ts';
 import { isIdOfHost } from '../service.ts';
 import type { Layout } from './layouts.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
@@ -11,6 +14,7 @@ import type { Registry, StoredKey, Write } from './registry.ts';
 
 interface Wanted {
   has(key: string): boolean;
+  get(key: string): { readonly value: string } | undefined;
   keys(): Iterable<string>;
 }
 
@@ -47,7 +51,7 @@ export class StoredKeys {
         }
         if (!wanted.has(key) && !this.#leases.isOwn(lease)) continue;
         seen.add(key);
-        this.#observe(key, found);
+        this.#observe(key, found, wanted);
       }
     }
     for (const key of this.#pairs.keys()) if (!seen.has(key)) this.#pairs.delete(key);
@@ -60,7 +64,7 @@ export class StoredKeys {
     const keys = [...new Set([...wanted.keys(), ...this.#pairs.keys()])];
     for (const batch of batches(keys)) {
       const found = await this.#registry.read(batch, options);
-      for (const [at, key] of batch.entries()) this.#observe(key, found[at]);
+      for (const [at, key] of batch.entries()) this.#observe(key, found[at], wanted);
     }
   }
 
@@ -128,7 +132,7 @@ export class StoredKeys {
   }
 
   /** Records the stored value of a key, and detects that another agent has taken over a key of this one. */
-  #observe(key: string, found: StoredKey | undefined): void {
+  #observe(key: string, found: StoredKey | undefined, wanted: Wanted): void {
     const before = this.#pairs.get(key);
     if (found === undefined) {
       if (before !== undefined && !before.yielded && this.#leases.isLive(before.lease))
@@ -141,8 +145,9 @@ export class StoredKeys {
     }
     const { value, lease } = found;
     const foreign = lease !== 0n && !this.#leases.isOwn(lease);
-    const yielded = foreign && before !== undefined && (before.yielded || this.#leases.isOwn(before.lease));
-    if (yielded && !before.yielded) {
+    const wasTaken = before !== undefined && (before.yielded || this.#leases.isOwn(before.lease));
+    const yielded = foreign && (wasTaken || (value !== wanted.get(key)?.value && this.#belongsToOtherNode(found)));
+    if (yielded && !before?.yielded) {
       this.#log.warn(
         { key, lease: lease.toString(16) },
         'key is owned by another agent that registered the same service name and ID; change the ID of one of the ' +
@@ -150,5 +155,13 @@ export class StoredKeys {
       );
     }
     this.#pairs.set(key, { value, lease, yielded });
+  }
+
+  /** An ID that starts with a node's name belongs to that node. Any other ID may move from node to node. */
+  #belongsToOtherNode({ key, value }: StoredKey): boolean {
+    const record = readInstance(key.split('/').slice(-2).join('/'), value);
+    if (record instanceof InvalidRecord) return false;
+    const { id, node } = record.instance;
+    return node !== undefined && node !== this.#hostname && id.startsWith(`${node}:`);
   }
 }

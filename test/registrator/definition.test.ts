@@ -97,7 +97,10 @@ service:
 
   it('further addresses have the port of the service by default', () => {
     const lan = { Address: '10.0.0.8', Port: 81 };
-    const [service] = parseDefinitions('a.json', one({ TaggedAddresses: { lan, wan: 'web.example', v6: '::1' } }));
+    const [service] = parseDefinitions(
+      'a.json',
+      one({ protocol: 'tcp', TaggedAddresses: { lan, wan: 'web.example', v6: '::1' } }),
+    );
     expect(service!.addresses).toEqual({ lan: '10.0.0.8:81', wan: 'web.example:1', v6: '[::1]:1' });
   });
 

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { formatOf } from '../../lib/formats/format-of.ts';
-import { parseDefinitions } from '../../registrator/files/format.ts';
+import { isDefinitionFile, parseDefinitions } from '../../registrator/files/format.ts';
 
 /** Forms in which people write service files, with the expected services or error. */
 
@@ -13,10 +12,10 @@ const withField = (field: string): string => `${yaml}    ${field}\n`;
 
 /** Returns `name:port` of every service, followed by the mistakes. */
 function read(file: string, content: string | Buffer): string {
-  if (formatOf(file) === undefined) return 'left alone';
+  if (!isDefinitionFile(file)) return 'left alone';
   try {
-    const { services, faults } = parseDefinitions(file, decodeText(Buffer.from(content as string)));
-    return [...services.map(({ name, port }) => `${name}:${port}`), ...faults].join(' ');
+    const { services, consul, faults } = parseDefinitions(file, decodeText(Buffer.from(content as string)));
+    return [...(consul?.services ?? services).map(({ name, port }) => `${name}:${port}`), ...faults].join(' ');
   } catch (error) {
     return (error as Error).message;
   }
@@ -119,7 +118,8 @@ describe('forms of service files', () => {
     ],
     ['Latin-1', 'a.toml', Buffer.from(toml.replace('web', 'caf\u00e9'), 'latin1'), /^line 2 is not valid UTF-8/],
     ['a suffix in capitals', 'A.TOML', toml, 'web:8080'],
-    ['another format', 'a.hcl', 'service { name = "web" }', 'left alone'],
+    ['HCL', 'a.hcl', 'service {\r\n name = "web"\r\n port = 8080\r\n}', 'web:8080'],
+    ['another format', 'a.conf', 'service { name = "web" }', 'left alone'],
     ['two YAML documents', 'a.yaml', `${yaml}---\n${yaml.replace('web', 'api')}`, 'web:8080 api:8080'],
     ['an empty list', 'a.json', '{"service":[]}', ''],
     [

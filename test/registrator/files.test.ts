@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Logger } from '../../lib/host/log.ts';
-import { FILE_BYTES_MAX, FILES_MAX, FileSource } from '../../registrator/files/source.ts';
+import { apiSources } from '../../registrator/consul/agent/sources.ts';
+import { FILE_BYTES_MAX, FILES_MAX } from '../../registrator/files/read.ts';
+import { FileSource } from '../../registrator/files/source.ts';
 import { anyAddress } from '../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../registrator/health/heartbeats.ts';
 import type { Service } from '../../registrator/service.ts';
@@ -31,7 +33,17 @@ function start(at = folder): void {
   const keep = (fields: object): void => void errors.push(fields);
   const log: Logger = { debug() {}, info() {}, warn: keep, error: keep };
   const checks = { resolve: anyAddress, heartbeats: new Heartbeats() };
-  source = new FileSource({ folder: at, hostname: 'h1', ip: () => '10.0.0.7', tags: ['site'], checks }, log);
+  source = new FileSource(
+    {
+      folder: at,
+      hostname: 'h1',
+      ip: () => '10.0.0.7',
+      tags: ['site'],
+      checks,
+      consul: apiSources(undefined, false).files,
+    },
+    log,
+  );
   source.start({
     set: (group, services, complete = true) =>
       void reports.push({ file: group.slice(group.lastIndexOf('/') + 1), services, complete }),

@@ -10,7 +10,7 @@ import type { Service } from '../../service.ts';
 import type { Layout } from '../../write/layouts.ts';
 import { LocalServices } from '../agent/local-services.ts';
 import type { ApiSources } from '../agent/sources.ts';
-import { readConsulCheck } from '../form.ts';
+import { readConsulCheck } from '../definition/schema.ts';
 import { answerError } from '../kv/parts.ts';
 import { type Access, prefixAccess } from './caller.ts';
 import type { Callers } from './callers.ts';
@@ -100,7 +100,7 @@ function nativeRules({ agent, sources, layouts }: GuardParts): Rule[] {
 function apiRules({ agent, sources, layouts }: GuardParts): Rule[] {
   if (sources === undefined) return [];
   const { registrations, hostChecks } = sources;
-  const services = new LocalServices(agent, registrations);
+  const services = new LocalServices(agent, sources);
   const reads = (found: readonly Service[]) => serviceAccesses(found, layouts, false);
   const writes = (...found: (Service | undefined)[]) =>
     serviceAccesses(
@@ -113,13 +113,13 @@ function apiRules({ agent, sources, layouts }: GuardParts): Rule[] {
   const wholeHost = () => layoutAccesses(layouts, true);
   const byCheck: Needs = ({ req }) => {
     const id = req.param('id')!;
-    return hostChecks.has(id) ? wholeHost() : writes(registrations.byCheck(id)?.service);
+    return hostChecks.get(id) ? wholeHost() : writes(registrations.byCheck(id)?.service);
   };
   const register =
     (form: string): Needs =>
     async (context) => {
-      const { service, alias } = registrations.parse(form, await readJson(context));
-      const replaced = [registrations.get(fullName(service)), registrations.byAlias(alias ?? '')];
+      const { service } = registrations.parse(form, await readJson(context));
+      const replaced = [registrations.get(fullName(service)), registrations.byAlias(service.consul?.id ?? '')];
       return writes(service, ...replaced.map((one) => one?.service));
     };
   const registerCheck: Needs = async (context) => {

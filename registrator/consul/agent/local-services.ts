@@ -4,14 +4,18 @@ import { Refusal } from '../../api/refusal.ts';
 import type { Registrations } from '../../api/registrations.ts';
 import { refuseTaken } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';
-import { type Known, shownId } from '../views.ts';
+import { type Defined, toRequest } from '../definition/form.ts';
+import type { HostChecks } from './host-checks.ts';
+import type { ApiSources } from './sources.ts';
+import type { Known } from './views.ts';
 
 export class LocalServices {
   readonly #agent: RunningAgent;
   readonly #registrations: Registrations;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #hostChecks: HostChecks;
 
-  constructor(agent: RunningAgent, registrations: Registrations) {
+  constructor(agent: RunningAgent, { registrations, hostChecks }: ApiSources) {
+    this.#hostChecks = hostChecks;
     this.#agent = agent;
     this.#registrations = registrations;
   }
@@ -23,12 +27,12 @@ export class LocalServices {
     }));
   }
 
-  /** @throws Refusal */
+  /** Also accepts the store ID, which agents of 0.2.0 show in their catalog. @throws Refusal */
   find(id: string): Known {
     const alias = this.#registrations.byAlias(id);
     const service = alias === undefined ? undefined : this.#agent.services().get(fullName(alias.service));
     const found =
-      service === undefined ? this.all().find((one) => shownId(one) === id) : { service, registered: alias };
+      service === undefined ? this.all().find((one) => one.service.id === id) : { service, registered: alias };
     if (found !== undefined) return found;
     throw new Refusal(
       404,
@@ -36,14 +40,15 @@ export class LocalServices {
     );
   }
 
-  /**
-   * Registers the service that `change` returns. One change after another, because each starts from the result of the
-   * last one.
-   */
-  async register(change: () => unknown): Promise<void> {
-    const vet = refuseTaken(this.#agent, this.#registrations);
-    const done = this.#last.then(() => this.#registrations.register('consul', change(), vet));
-    this.#last = done.catch(() => {});
-    await done;
+  /** Registers the service that `change` derives from the current state. */
+  async register(change: () => Defined): Promise<void> {
+    await this.#registrations.update(
+      () => toRequest(change()),
+      (registration) => {
+        refuseTaken(this.#agent, this.#registrations)(registration);
+        const taken = registration.checks.find(({ id }) => this.#hostChecks.get(id) !== undefined);
+        if (taken) throw new Refusal(409, `the check ID ${JSON.stringify(taken.id)} is already used by a node check`);
+      },
+    );
   }
 }

@@ -11,6 +11,8 @@ import type { Waits } from '../waits.ts';
 import type { HostChecks } from './host-checks.ts';
 import type { LocalServices } from './local-services.ts';
 
+const SYNC_WAIT_MS = 1_000;
+
 export interface AgentParts {
   readonly agent: RunningAgent;
   readonly registrations: Registrations;
@@ -18,6 +20,11 @@ export interface AgentParts {
   readonly hostChecks: HostChecks;
   readonly waits: Waits;
   readonly hasLeader: () => Promise<boolean>;
+}
+
+/** Like Consul, the agent tries to update the catalog before it answers, but accepts a change during an outage. */
+export async function synced(agent: RunningAgent): Promise<void> {
+  if (agent.writes.trouble === '') await agent.flush(SYNC_WAIT_MS);
 }
 
 /** Returns the values by their names: those for which `?filter=` is true. */

@@ -1,7 +1,9 @@
 /** Who this agent is: its node, its leader, and the maintenance of the node. */
+
 import { Hono } from 'hono';
+import { defaultReason } from '../../../model/services/consul-view.ts';
 import type { Registrations } from '../../api/registrations.ts';
-import { consulJson, DATACENTER, nodeId, noReason } from '../views.ts';
+import { consulJson, DATACENTER, nodeId } from '../views.ts';
 import { type AgentParts, readReason, readSwitch } from './parts.ts';
 
 /** Clients compare this with the releases that introduced a feature. */
@@ -18,7 +20,7 @@ export function selfRoutes({ hasLeader, registrations, hostChecks }: AgentParts)
   app.get('/agent/self', (context) => consulJson(context, self(registrations)));
   app.get('/agent/members', (context) => consulJson(context, [member(registrations)]));
   app.put('/agent/maintenance', async (context) => {
-    await hostChecks.maintain(readSwitch(context), readReason(context) || noReason('node'));
+    await hostChecks.maintain(readSwitch(context), readReason(context) || defaultReason('node'));
     return context.body(null);
   });
   return app;

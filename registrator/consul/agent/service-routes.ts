@@ -2,18 +2,23 @@
 import { createHash } from 'node:crypto';
 import { type Context, Hono } from 'hono';
 import { sleep } from '../../../lib/host/wait.ts';
+import { consulIdOf } from '../../../model/services/consul-view.ts';
 import { readJson } from '../../api/body.ts';
+import { Refusal } from '../../api/refusal.ts';
 import { deregister } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';
+import { fromRequest } from '../definition/form.ts';
+import { readConsulService, withChecks } from '../definition/schema.ts';
 import { SERVICE_FIELDS } from '../filter-fields.ts';
-import { consulId, readConsulService, withAddedChecks } from '../form.ts';
 import { readBlocking, readFlag } from '../query.ts';
-import { aggregatedStatus, checkViews, consulJson, hostCheckView, type Known, serviceView, shownId } from '../views.ts';
+import { consulJson, hostCheckView } from '../views.ts';
 import { clientGone } from '../waits.ts';
-import { type AgentParts, readReason, readSwitch, selected } from './parts.ts';
+import { type AgentParts, readReason, readSwitch, selected, synced } from './parts.ts';
+import { aggregatedStatus, checkViews, type Known, serviceView } from './views.ts';
 
 /** Interval at which a waiting query compares the hash of a service, in milliseconds. */
 const HASH_MS = 250;
+const ERRORS_SHOWN_MAX = 20;
 type Status = ReturnType<typeof aggregatedStatus>;
 const WORST_FIRST = ['maintenance', 'critical', 'warning', 'passing'] as const satisfies readonly Status[];
 const HEALTH_CODES = { passing: 200, warning: 429, critical: 503, maintenance: 503 } as const;
@@ -25,7 +30,7 @@ export function serviceRoutes(parts: AgentParts): Hono {
 function readRoutes({ services, waits }: AgentParts): Hono {
   const app = new Hono();
   app.get('/agent/services', (context) => {
-    const views = services.all().map((one): [string, object] => [shownId(one), serviceView(one)]);
+    const views = services.all().map((one): [string, object] => [consulIdOf(one.service), serviceView(one)]);
     return consulJson(context, selected(context, SERVICE_FIELDS, views));
   });
   app.get('/agent/service/:id{.+}', async (context) => {
@@ -53,8 +58,8 @@ function healthRoutes({ services, registrations, hostChecks }: AgentParts): Hono
     AggregatedStatus: aggregatedStatus(one),
     Service: serviceView(one),
     Checks: [
-      ...hostChecks.all().map((check) => hostCheckView(registrations.hostname, check)),
-      ...Object.values(checkViews(one, registrations.hostname)),
+      ...hostChecks.all('result').map((check) => hostCheckView(registrations.hostname, check)),
+      ...checkViews(one, registrations.hostname),
     ],
   });
   const answer = (context: Context, status: Status, body: object): Response => {
@@ -81,24 +86,33 @@ function healthRoutes({ services, registrations, hostChecks }: AgentParts): Hono
 function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
   const app = new Hono();
   app.put('/agent/service/register', async (context) => {
-    const body = await readJson(context);
+    const definition = readConsulService(await readJson(context));
     const replaces = readFlag(context, 'replace-existing-checks');
     await services.register(() => {
-      const service = readConsulService(body);
-      const before = registrations.byAlias(consulId(service));
-      if (replaces || before?.request.form !== 'consul') return body;
-      const merged = withAddedChecks(service, readConsulService(before.request.body));
-      return merged === service ? body : merged;
+      const before = replaces ? undefined : registrations.byAlias(definition.id);
+      const checks = before === undefined ? [] : fromRequest(before.request).definition.checks;
+      return { definition: withChecks({ ...definition, checks }, definition.checks) };
     });
+    await synced(agent);
     return context.body(null);
   });
   app.put('/agent/service/deregister/:id{.+}', async (context) => {
     await deregister(fullName(services.find(context.req.param('id')).service), agent, registrations);
+    await synced(agent);
     return context.body(null);
   });
-  app.put('/agent/service/maintenance/:id{.+}', (context) => {
+  app.put('/agent/service/maintenance/:id{.+}', async (context) => {
     const { service } = services.find(context.req.param('id'));
     agent.maintain(fullName(service), readSwitch(context), readReason(context));
+    await synced(agent);
+    return context.body(null);
+  });
+  app.put('/agent/reload', async (context) => {
+    await agent.reload();
+    await synced(agent);
+    const errors = agent.definitionErrors();
+    if (errors.length > 0)
+      throw new Refusal(500, `some definitions were not loaded:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}`);
     return context.body(null);
   });
   return app;

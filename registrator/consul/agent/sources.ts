@@ -1,25 +1,23 @@
-/** What programs register over the API of an agent: services, and checks of the host. */
+/** The services and node checks from the agent's API and from Consul's definition files. */
 import { join } from 'node:path';
 import { ownForm } from '../../api/registration.ts';
 import { Registrations } from '../../api/registrations.ts';
 import { StateFolder } from '../../api/state-folder.ts';
-import { consulForm } from '../form.ts';
+import { consulFileForm, consulForm, FILE_FORM } from '../definition/form.ts';
+import { FileDefinitions } from './file-definitions.ts';
 import { HostChecks } from './host-checks.ts';
 
 export interface ApiSources {
   readonly registrations: Registrations;
   readonly hostChecks: HostChecks;
+  readonly files: FileDefinitions;
 }
 
 /** Without `stateDir`, nothing survives a restart of the agent. */
 export function apiSources(stateDir: string | undefined, allowCommands: boolean): ApiSources {
   const folder = (...path: string[]) => (stateDir === undefined ? undefined : new StateFolder(join(stateDir, ...path)));
-  return {
-    registrations: new Registrations({
-      forms: { api: ownForm, consul: consulForm },
-      state: folder(),
-      allowCommands,
-    }),
-    hostChecks: new HostChecks({ state: folder('host'), allowCommands }),
-  };
+  const forms = { api: ownForm, consul: consulForm, [FILE_FORM]: consulFileForm };
+  const registrations = new Registrations({ forms, state: folder(), allowCommands });
+  const hostChecks = new HostChecks({ state: folder('host'), allowCommands });
+  return { registrations, hostChecks, files: new FileDefinitions(registrations, hostChecks) };
 }

@@ -4,7 +4,7 @@ import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { parseGoDuration } from '../../../lib/flags/duration.ts';
 import { Refusal } from '../../api/refusal.ts';
-import { plainFields } from '../form.ts';
+import { plainFields } from '../definition/schema.ts';
 import { type OnDamaged, parseRecord } from './damaged.ts';
 import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
 

@@ -8,6 +8,7 @@ import { serveApi } from '../../../registrator/api/serve.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { Callers } from '../../../registrator/consul/access/callers.ts';
 import { guardRoutes } from '../../../registrator/consul/access/guard.ts';
+import { localChecks } from '../../../registrator/consul/agent/local-checks.ts';
 import { apiSources } from '../../../registrator/consul/agent/sources.ts';
 import { discoveryRoutes } from '../../../registrator/consul/discovery.ts';
 import { externalRoutes } from '../../../registrator/consul/external.ts';
@@ -16,7 +17,7 @@ import { leaderCheck } from '../../../registrator/consul/quorum.ts';
 import { Waits } from '../../../registrator/consul/waits.ts';
 import { recordingLog } from '../store.ts';
 
-export interface ApiAgentOptions extends Partial<AgentOptions> {
+export interface ApiAgentOptions extends Partial<Omit<AgentOptions, 'api'>> {
   /** One or more, comma-separated. */
   endpoint: string;
   /** `NAME:PASSWORD` of the agent's user. */
@@ -56,7 +57,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
       coalesceMs: 0,
       ...rest,
       stateDir,
-      sources: Object.values(sources),
+      api: sources,
     },
     { client, log },
   );
@@ -67,7 +68,10 @@ export async function startApiAgent(options: ApiAgentOptions) {
   callers.start();
   const { layouts = [] } = rest;
   const waits = new Waits();
-  const kv = prefix === undefined ? undefined : openKv(client, { prefix, node, anyoneWrites, callers, log, waits });
+  const kv =
+    prefix === undefined
+      ? undefined
+      : openKv(client, { prefix, node, anyoneWrites, callers, log, waits, checks: localChecks(sources) });
   const more = new Hono();
   if (catalog !== undefined) more.route('/', discoveryRoutes(catalog, waits));
   if (catalog !== undefined) more.route('/', externalRoutes({ client, catalog, layouts, callers }));

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { BODY_BYTES_MAX } from '../../../registrator/api/body.ts';
-import { CHECKS_MAX } from '../../../registrator/api/registrations.ts';
+import { CHECKS_MAX } from '../../../registrator/api/registration.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
 import { contents, type RunningStore, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { ownForm } from '../../../registrator/api/registration.ts';
 import { REGISTRATIONS_MAX, Registrations } from '../../../registrator/api/registrations.ts';
-import { consulForm } from '../../../registrator/consul/form.ts';
+import { consulForm } from '../../../registrator/consul/definition/form.ts';
 import { anyAddress } from '../../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
 import type { Service } from '../../../registrator/service.ts';
@@ -63,15 +63,18 @@ describe('the checks of Consul', () => {
 
   it('become checks of the agent', () => {
     expect(read({ HTTP: 'https://10.0.0.9:80/up', Method: 'HEAD', Header: { A: ['b', 'c'] } })).toMatchObject({
-      http: '/up',
-      tls: true,
+      http: 'https://10.0.0.9:80/up',
       method: 'HEAD',
       headers: { A: 'b, c' },
       interval: 10_000,
       fall: 1,
     });
     expect(read({ HTTP: 'http://10.0.0.10:81/up' })).toMatchObject({ http: 'http://10.0.0.10:81/up' });
-    expect(read({ TCP: '10.0.0.10:81', FailuresBeforeCritical: 3 })).toMatchObject({ tcp: '10.0.0.10:81', fall: 3 });
+    expect(read({ TCP: '10.0.0.10:81', FailuresBeforeCritical: 3 })).toMatchObject({
+      tcp: true,
+      place: { ip: '10.0.0.10', port: 81 },
+      fall: 3,
+    });
     expect(read({ GRPC: '10.0.0.10:81/shop', GRPCUseTLS: true, TLSSkipVerify: true })).toMatchObject({
       grpc: 'shop',
       tls: true,
@@ -87,7 +90,7 @@ describe('the checks of Consul', () => {
   });
 
   it('accept what registrator writes: IPv6 addresses without brackets, and a command line as one argument', () => {
-    expect(read({ HTTP: 'http://fd00::1:80/up' }, 'fd00::1')).toMatchObject({ http: '/up' });
+    expect(read({ HTTP: 'http://fd00::1:80/up' }, 'fd00::1')).toMatchObject({ http: 'http://[fd00::1]/up' });
     expect(read({ TCP: 'fd00::1:80' }, 'fd00::1')).toMatchObject({ tcp: true });
     expect(read({ ScriptArgs: ['curl -f 10.0.0.9:80'] })).toMatchObject({
       command: ['/bin/sh', '-c', 'curl -f 10.0.0.9:80'],

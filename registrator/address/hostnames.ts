@@ -1,0 +1,84 @@
+/** Keeps the addresses of registered host names current. Services with the same host name share its lookups. */
+import type { Logger } from '../../lib/host/log.ts';
+import type { Service } from '../service.ts';
+import { chooseAddress, type Lookup, lookupAll, waitForLookup, withResolved } from './resolve-hostname.ts';
+
+export const REFRESH_MS = 30_000;
+export const RETRY_MS = 5_000;
+
+interface Resolution {
+  readonly sinceMs: number;
+  users: number;
+  ip?: string | undefined;
+  /** Set until the first lookup has ended or timed out. */
+  pending?: Promise<void> | undefined;
+  isFailing?: boolean;
+  timer?: NodeJS.Timeout;
+}
+
+export interface HostnamesParts {
+  readonly ownAddress: () => string | undefined;
+  readonly log: Logger;
+  /** Called when the first lookup has ended, and whenever the address has changed. */
+  readonly onChange: (name: string) => void;
+  readonly lookup?: Lookup;
+}
+
+export class Hostnames {
+  readonly #parts: HostnamesParts;
+  readonly #names = new Map<string, Resolution>();
+
+  constructor(parts: HostnamesParts) {
+    this.#parts = parts;
+  }
+
+  add({ consul }: Service): void {
+    const name = consul?.hostname;
+    if (name === undefined) return;
+    const resolution = this.#names.get(name) ?? { sinceMs: Date.now(), users: 0 };
+    this.#names.set(name, resolution);
+    if (++resolution.users > 1) return;
+    resolution.pending = waitForLookup(this.#refresh(name, resolution)).then(() => {
+      resolution.pending = undefined;
+      if (this.#names.get(name) === resolution) this.#parts.onChange(name);
+    });
+  }
+
+  delete({ consul }: Service): void {
+    const name = consul?.hostname ?? '';
+    const resolution = this.#names.get(name);
+    if (resolution === undefined || --resolution.users > 0) return;
+    clearTimeout(resolution.timer);
+    this.#names.delete(name);
+  }
+
+  /** Returns a promise while the first lookup for this service is in progress. */
+  pending({ consul }: Service): Promise<void> | undefined {
+    return this.#names.get(consul?.hostname ?? '')?.pending;
+  }
+
+  apply(service: Service): Service {
+    const { ip, sinceMs } = this.#names.get(service.consul?.hostname ?? '') ?? {};
+    return withResolved(service, ip, sinceMs);
+  }
+
+  close(): void {
+    for (const { timer } of this.#names.values()) clearTimeout(timer);
+    this.#names.clear();
+  }
+
+  async #refresh(name: string, resolution: Resolution): Promise<void> {
+    const { ownAddress, log, onChange, lookup = lookupAll } = this.#parts;
+    const ip = chooseAddress(await lookup(name), ownAddress(), resolution.ip);
+    if (this.#names.get(name) !== resolution) return;
+    resolution.timer = setTimeout(() => void this.#refresh(name, resolution), ip === undefined ? RETRY_MS : REFRESH_MS);
+    if (ip === undefined && !resolution.isFailing) {
+      log.warn({ name, lastAddress: resolution.ip }, 'cannot resolve the host name of a service; retrying');
+    }
+    resolution.isFailing = ip === undefined;
+    // The last address stays, because a DNS outage must not empty the upstream lists.
+    if (ip === undefined || ip === resolution.ip) return;
+    resolution.ip = ip;
+    onChange(name);
+  }
+}

@@ -1,0 +1,39 @@
+/** The steps that the agent and `validate` share. */
+import { readFile, stat } from 'node:fs/promises';
+import { decodeText } from '../../core/util/decode-text.ts';
+import type { FormContext } from '../api/registration.ts';
+import { fullName } from '../desired.ts';
+import type { Service } from '../service.ts';
+import { serviceOf } from './defined-service.ts';
+import { DefinitionError, type ServiceDefinition } from './definition.ts';
+
+/** Limit on the size of a definition file. */
+export const FILE_BYTES_MAX = 1024 * 1024;
+/** Limit on the definition files in the directory. The first ones in name order are read. */
+export const FILES_MAX = 1_000;
+
+export async function readDefinitionText(path: string): Promise<string> {
+  if ((await stat(path)).size > FILE_BYTES_MAX) {
+    throw new DefinitionError(`the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`);
+  }
+  return decodeText(await readFile(path));
+}
+
+/** Returns the services of a native file, without their checks. @throws DefinitionError */
+export function resolveDefinitions(
+  definitions: readonly ServiceDefinition[],
+  path: string,
+  context: FormContext,
+): Service[] {
+  const seen = new Set<string>();
+  return definitions.map((definition, i) => {
+    const service = serviceOf(definition, `service[${i}]`, `file:${path}`, context);
+    if (seen.has(fullName(service))) {
+      throw new DefinitionError(
+        `service[${i}].id: duplicate ID "${service.id}" for service "${service.name}"; give each instance a unique ID`,
+      );
+    }
+    seen.add(fullName(service));
+    return service;
+  });
+}
