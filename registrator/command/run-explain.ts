@@ -2,7 +2,9 @@
 
 import type { Environment } from '../../lib/flags/environment.ts';
 import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
+import { hostAddresses } from '../address/host.ts';
 import { containerOptions } from '../agent.ts';
+import { isInContainerNetwork } from '../docker/agent-container.ts';
 import { networkPeer } from '../docker/reach.ts';
 import { containerScript } from '../docker/script.ts';
 import { containerName, containerState, describeContainer } from '../docker/services.ts';
@@ -39,7 +41,8 @@ async function explain(
     const state = containerState(container);
     const checks = { heartbeats: new Heartbeats(), resolve: guardedResolver() };
     const facts = { container, state: state ?? 'up', peer, checks, script: containerScript(engine, container.Id) };
-    const account = describeContainer(facts, containerOptions(options));
+    const isAgentIsolated = isInContainerNetwork(hostAddresses(), await engine.list(signal));
+    const account = describeContainer({ ...facts, isAgentIsolated }, containerOptions(options));
     const print = context.write ?? ((text: string) => void process.stdout.write(text));
     const live = flags.listen === undefined ? undefined : await liveStates(flags.listen);
     const explained = { name: containerName(container), node: options.hostname, state, account, live };

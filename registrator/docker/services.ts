@@ -13,6 +13,7 @@ import {
   choosePlaces,
   type Place,
   parseAddressRules,
+  type Reach,
   RuleError,
   ruleText,
 } from '../address/rules.ts';
@@ -22,6 +23,7 @@ import { type ScriptProbe, settingChecks } from '../metadata/checks.ts';
 import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../metadata/naming.ts';
 import { portSettings, type Setting, type Settings, splitList } from '../metadata/settings.ts';
 import { imageName, type Service } from '../service.ts';
+import { ISOLATED_AGENT, runsOnlyAgent } from './agent-container.ts';
 import { type ContainerFilter, filteredReason } from './filter.ts';
 import { type ContainerPort, containerPorts } from './reach.ts';
 
@@ -48,6 +50,8 @@ export interface ContainerFacts {
   readonly state: ServiceState;
   /** The container whose network this one shares. */
   readonly peer: ContainerInspect | undefined;
+  /** The agent runs in a container network, so `hostAddresses` are not the host's. */
+  readonly isAgentIsolated?: boolean;
   readonly checks: CheckContext;
   readonly script: ScriptProbe;
 }
@@ -119,7 +123,7 @@ export function describeContainer(facts: ContainerFacts, options: ContainerOptio
     ? "it is a pod's infra container; the pod's other containers are registered individually"
     : filteredReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
-  const ports = containerPorts(container, peer).map((port) => judgePort(port, container, options));
+  const ports = containerPorts(container, peer).map((port) => judgePort(port, facts, options));
   // Ports that are left out must not cause a suffix on the names of the others.
   const severalPorts = ports.filter((port) => 'places' in port).length > 1;
   return {
@@ -133,16 +137,18 @@ export function describeContainer(facts: ContainerFacts, options: ContainerOptio
 /** Decides whether a port is wanted, and chooses its addresses. */
 function judgePort(
   port: ContainerPort,
-  container: ContainerInspect,
+  { container, isAgentIsolated }: ContainerFacts,
   options: ContainerOptions,
 ): ReachablePort | PortAccount {
   const labels = container.Config.Labels ?? {};
   const settings = portSettings(container.Config.Env ?? [], labels, port.port, port.protocol);
-  const reason = unwantedReason(settings, options.explicit);
+  const reason = unwantedReason(settings, options.explicit) ?? agentReason(container, settings);
   if (reason !== undefined) return { port: portName(port), settings, services: [], reason };
   try {
     const { allowLoopback } = options;
-    const context = { hosts: options.hostAddresses(), labels, allowLoopback };
+    const visible = options.hostAddresses();
+    const hosts = isAgentIsolated ? visible.filter(({ ip }) => listensAt(port.reach, ip)) : visible;
+    const context = { hosts, labels, allowLoopback };
     const rules = addressRules(settings, options);
     const chosen = choosePlaces(port.reach, rules, context);
     if (chosen !== undefined) {
@@ -153,11 +159,23 @@ function judgePort(
     // A published port that other hosts cannot reach is probably a mistake, so it is logged as an error.
     const mistake = port.reach.published.length > 0;
     const unplaced = !mistake && namedRules(rules).length > 0;
-    const reason = noPlaceReason(port.reach, rules, context.hosts);
+    const lacksHost = choosePlaces(port.reach, rules, { ...context, hosts: visible }) !== undefined;
+    const reason = lacksHost ? ISOLATED_AGENT : noPlaceReason(port.reach, rules, hosts);
     return { port: portName(port), settings, services: [], reason, mistake, unplaced };
   } catch (error) {
     return mistakeOf(port, settings, error);
   }
+}
+
+/** The image exposes the store's ports, on which an agent does not listen. */
+function agentReason(container: ContainerInspect, settings: Settings): string | undefined {
+  if (settings.get('name')?.value || !runsOnlyAgent(container)) return undefined;
+  return 'it belongs to a Roster agent and does not set SERVICE_NAME';
+}
+
+/** True for a container that shares the agent's network and publishes a port under the same number. */
+function listensAt({ own, published, port }: Reach, ip: string): boolean {
+  return own.some((address) => address.ip === ip) && published.every((place) => place.port === port);
 }
 
 function addressRules(settings: Settings, options: ContainerOptions): readonly AddressRule[] {

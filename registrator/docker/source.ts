@@ -15,9 +15,11 @@ import {
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { ServiceState } from '../../model/services/instance.ts';
+import { hostIp } from '../address/rules.ts';
 import type { CheckContext } from '../health/definition.ts';
 import type { Service } from '../service.ts';
 import type { Sink, Source } from '../source.ts';
+import { isInContainerNetwork } from './agent-container.ts';
 import { FollowedContainer, STOP_SIGNAL_HOLDS_MS, signalNumber } from './container.ts';
 import { Mistakes } from './mistakes.ts';
 import { containerScript } from './script.ts';
@@ -102,6 +104,8 @@ export class DockerSource implements Source {
   #sink: Sink | undefined;
   #finished: Promise<void> | undefined;
   #ready = false;
+  #hasListed = false;
+  #isAgentIsolated = false;
   #trouble = '';
 
   constructor(options: DockerSourceOptions, log: Logger) {
@@ -185,19 +189,40 @@ export class DockerSource implements Source {
    * those that can change without a change of the list.
    */
   async #resync(signal: AbortSignal, which: 'all' | 'unlisted' | 'changed'): Promise<void> {
-    const listed = new Map((await this.#engine.list(signal)).map((summary) => [summary.Id, fingerprint(summary)]));
+    const summaries = await this.#engine.list(signal);
+    this.#hasListed = true;
+    // The engine may list the agent's own container late.
+    const inspectsAll = this.#detectIsolation(summaries) || which === 'all';
+    const listed = new Map(summaries.map((summary) => [summary.Id, fingerprint(summary)]));
     const looks: Promise<void>[] = [];
     for (const id of new Set([...listed.keys(), ...this.#containers.keys()])) {
       // A container that an event has announced may stop before any list shows it: that is a change, too.
       const print = listed.get(id) ?? UNLISTED;
       const changed = this.#fingerprints.get(id) !== print || (print !== UNLISTED && !this.#containers.has(id));
       this.#fingerprints.set(id, print);
-      if (which === 'all' || changed || (which === 'unlisted' && this.#changesUnlisted(id))) looks.push(this.#look(id));
+      if (inspectsAll || changed || (which === 'unlisted' && this.#changesUnlisted(id))) looks.push(this.#look(id));
     }
     for (const id of this.#fingerprints.keys()) {
       if (!listed.has(id) && !this.#containers.has(id)) this.#fingerprints.delete(id);
     }
     if (!this.#ready) void this.#announceReady(looks);
+  }
+
+  /** Returns true the first time that the agent turns out to run in a container network. */
+  #detectIsolation(containers: readonly ContainerSummary[]): boolean {
+    if (this.#isAgentIsolated) return false;
+    const { address, allowLoopback, hostAddresses } = this.#options;
+    const hosts = hostAddresses();
+    if (!isInContainerNetwork(hosts, containers)) return false;
+    this.#isAgentIsolated = true;
+    const ip = hostIp(address, { hosts, labels: {}, allowLoopback });
+    if (hosts.some((host) => host.ip === ip)) {
+      this.#log.warn(
+        { ip },
+        "file and API services without an address get the agent container's; set --ip to change it",
+      );
+    }
+    return true;
   }
 
   /** Podman's list does not show the health of containers, and its health events can be turned off. */
@@ -230,7 +255,9 @@ export class DockerSource implements Source {
       const signal = action === 'kill' ? signalNumber(attributes.signal ?? '') : 0;
       if (signal !== 0) this.#follow(id).signalled(signal, eventTime(event));
     } else if (type !== 'network') return;
-    void this.#look(id);
+    // Addresses depend on the first list, which then inspects every followed container.
+    if (this.#hasListed) void this.#look(id);
+    else this.#follow(id);
     for (const container of this.#containers.values()) if (container.peerId === id) void container.refresh();
   }
 
@@ -254,7 +281,8 @@ export class DockerSource implements Source {
   #services(container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined): Service[] {
     const { checks } = this.#options;
     const script = containerScript(this.#engine, container.Id);
-    const { ports } = describeContainer({ container, state, peer, checks, script }, this.#options);
+    const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
+    const { ports } = describeContainer(facts, this.#options);
     this.#mistakes.tell(container, ports);
     return ports.flatMap(({ services }) => services);
   }

@@ -16,6 +16,7 @@ import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { CheckContext } from '../health/definition.ts';
 import type { Sink, Source } from '../source.ts';
+import { isInContainerNetwork } from './agent-container.ts';
 import { Mistakes } from './mistakes.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
 
@@ -91,21 +92,23 @@ export class SwarmSource implements Source {
   }
 
   async #report(sink: Sink, signal: AbortSignal): Promise<void> {
-    const [services, tasks, networks] = await Promise.all([
+    const [services, tasks, networks, containers] = await Promise.all([
       this.#engine.swarmServices(signal),
       this.#engine.swarmTasks(signal),
       this.#engine.networks(signal),
+      this.#engine.list(signal),
     ]);
     if (signal.aborted) return;
     const running = new Set(tasks.filter(({ Status }) => Status?.State === 'running').map((task) => task.ServiceID));
     // No container reaches the addresses of the network that connects the published ports of the nodes.
     const names = new Map(networks.map(({ Id, Name, Ingress }) => [Id, Ingress ? '' : Name]));
     const { checks } = this.#options;
+    const isAgentIsolated = isInContainerNetwork(this.#options.hostAddresses(), containers);
     const seen = new Set<string>();
     for (const service of services) {
       const container = asContainer(service, names);
       const state = running.has(service.ID) ? 'up' : 'starting';
-      const facts = { container, state, peer: undefined, checks, script: noScript } as const;
+      const facts = { container, state, peer: undefined, checks, script: noScript, isAgentIsolated } as const;
       const { ports } = describeContainer(facts, this.#options);
       this.#mistakes.tell(container, ports);
       const found = ports.flatMap((port) => port.services);

@@ -37,7 +37,7 @@ export interface Inspected {
   State: { ExitCode: number; Health?: { Status: string } };
   RestartCount: number;
   Config: { User: string };
-  NetworkSettings: { Networks: Record<string, { IPAddress: string }> };
+  NetworkSettings: { Networks: Record<string, { IPAddress: string; Gateway: string }> };
 }
 
 export async function inspect(docker: RunningDocker, name: string): Promise<Inspected> {

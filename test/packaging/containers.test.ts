@@ -1,20 +1,23 @@
+import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
-import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { commandsOf, runPage } from '../docs/pages.ts';
 import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../support/docker.ts';
 import { findExecutable, release } from '../support/executable.ts';
 import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
-import { findPeer } from '../support/peers.ts';
+import { findPeer, requirePeers } from '../support/peers.ts';
 import { copyCheckout } from './checkout.ts';
 import { containerName, inspect, NETWORK, startServices, volumePath } from './compose.ts';
 import { importBaseImage } from './image.ts';
 import { importNodeImage } from './node-image.ts';
 
 const PAGE = fileURLToPath(new URL('../../docs/deploy.md', import.meta.url));
+const MIGRATION_PAGE = fileURLToPath(new URL('../../docs/from-registrator.md', import.meta.url));
 const DOCKERFILE = fileURLToPath(new URL('../../packaging/docker/executable.Dockerfile', import.meta.url));
 const [dockerd, docker, busybox] = [findPeer('dockerd'), findPeer('docker'), findPeer('busybox')];
 const executable = findExecutable();
@@ -84,6 +87,48 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
     const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
     expect(printed).toContain('rosterctl version: ');
+  });
+
+  it('replaces Consul and registrator with the Compose file of the migration guide', async (context) => {
+    const { 'docker-compose': program } = requirePeers(context, 'docker-compose');
+    const options = { cwd: folder, env: { PATH: process.env.PATH, DOCKER_HOST: engine.host, HOME: folder } };
+    const compose = async (...args: string[]) =>
+      (await promisify(execFile)(program, ['--project-name', 'pair', ...args], options)).stdout;
+    const [, documented] = /^```yaml\n(.*?)^```$/ms.exec(await readFile(MIGRATION_PAGE, 'utf8'))!;
+    const up = async (addressFlag: string) => {
+      const text = documented!.replace('/var/run/docker.sock', engine.socketPath).replace('--internal', addressFlag);
+      await writeFile(join(folder, 'compose.yaml'), text);
+      await compose('up', '--detach');
+    };
+    const inApp = (...args: string[]) => compose('exec', '-T', 'app', 'busybox', ...args);
+    const catalog = async (path: string): Promise<unknown> =>
+      JSON.parse(await inApp('wget', '-qO-', `http://consul:8500/v1/catalog/${path}`));
+    const app = {
+      image: engine.image,
+      command: httpCommand(80, 'hello'),
+      ports: ['8080:80'],
+      environment: ['SERVICE_NAME=web', 'SERVICE_CHECK_HTTP=/'],
+    };
+    await writeFile(join(folder, 'compose.override.yaml'), JSON.stringify({ services: { app } }));
+    try {
+      await up('--internal');
+      const { IPAddress, Gateway } = (await inspect(engine, 'pair-app-1')).NetworkSettings.Networks.pair_default!;
+      await expect
+        .poll(() => inApp('nslookup', '-type=a', 'web.service.consul', 'consul:8600'), SOON)
+        .toContain(IPAddress);
+      expect(await catalog('services')).toEqual({ web: [] });
+
+      await up(`--ip=${Gateway}`);
+      await expect
+        .poll(() => catalog('service/web'), SOON)
+        .toMatchObject([{ ServiceAddress: Gateway, ServicePort: 8080 }]);
+
+      await up('');
+      await expect.poll(() => compose('logs', 'consul'), SOON).toContain("cannot see the host's address");
+      await expect.poll(() => catalog('services'), SOON).toEqual({});
+    } finally {
+      await compose('down', '--volumes', '--timeout', '0');
+    }
   });
 
   it('runs the services of compose.yaml, with a read-only root and without privileges', async () => {

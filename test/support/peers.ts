@@ -31,6 +31,7 @@ const packages = {
 const others = {
   consul: 'micromamba create -p DIR -c conda-forge consul=1.7.3 prometheus=2.34.0, and add DIR/bin to PATH',
   traefik: 'micromamba create -p DIR -c conda-forge traefik, and add DIR/bin to PATH',
+  'docker-compose': 'micromamba create -p DIR -c conda-forge docker-compose, and add DIR/bin to PATH',
   tofu: 'micromamba create -p DIR -c conda-forge opentofu, and add DIR/bin to PATH',
   'consul-template': 'go install github.com/hashicorp/consul-template@latest, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',

@@ -59,6 +59,9 @@ export interface PortBinding {
 export interface ContainerInspect {
   Id: string;
   Name: string;
+  /** The command, including the entrypoint. */
+  Path?: string;
+  Args?: string[] | null;
   /** Id of the image; `Config.Image` is the reference that the container was created from. */
   Image?: string;
   State: {

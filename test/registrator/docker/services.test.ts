@@ -69,6 +69,24 @@ function container(over: Partial<ContainerInspect> = {}): ContainerInspect {
 const places = (found: ContainerInspect, over: Partial<ContainerOptions> = {}, peer?: ContainerInspect): string[] =>
   containerServices(found, over, peer).map((service) => `${service.name} ${service.id} ${formatEndpoint(service)}`);
 
+describe("an agent's container", () => {
+  it.each([
+    [['roster', 'registrator'], false],
+    [['tini', '--', '/usr/bin/roster', 'registrator', '-internal'], false],
+    [['sh', '-c', 'sleep 1 && exec roster registrator -ip $IP 2>&1'], false],
+    [['roster', 'serve'], true],
+    [['roster', 'registrator', 'exec', '--', 'app'], true],
+    [['sh', '-c', 'app & roster registrator'], true],
+  ])('with the command %j is registered: %s', ([Path = '', ...Args], isRegistered) => {
+    expect(containerServices(container({ Path, Args }), internal)).toHaveLength(isRegistered ? 2 : 0);
+  });
+
+  it('is registered on the ports that it names', () => {
+    const agent = container({ Path: 'roster', Args: ['registrator'], Config: { Env: ['SERVICE_9000_NAME=metrics'] } });
+    expect(containerServices(agent, internal)).toMatchObject([{ name: 'metrics', port: 9000 }]);
+  });
+});
+
 describe('an address rule that applies to no address', () => {
   const Networks = { shop_db: { IPAddress: '172.20.0.5' }, shop_proxy: { IPAddress: '172.21.0.5' } };
   const exposed = (labels: Record<string, string> = {}, ports: string[] = []) =>
