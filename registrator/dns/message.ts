@@ -1,9 +1,8 @@
 /** Reads DNS queries, and writes responses within the size that the client accepts. */
 import { decode, type OptAnswer, type Packet, type Question } from 'dns-packet';
+import { PUBLIC_BYTES_MAX } from './udp-size.ts';
 import type { Rcode, Reply } from './zone.ts';
 
-/** Limit on a response over UDP. Larger ones are often lost, because they are split into fragments. */
-export const UDP_BYTES_MAX = 1_232;
 /** Limit for clients that do not state how much they accept (RFC 1035). */
 const UDP_BYTES_DEFAULT = 512;
 export const TCP_BYTES_MAX = 65_535;
@@ -56,23 +55,35 @@ export function readQuery(bytes: Buffer): Query | Buffer | undefined {
   const end = question === undefined ? undefined : questionEnd(bytes);
   if (question === undefined || others.length > 0 || end === undefined) return refusal(bytes, 'FORMERR');
   const opt = packet.additionals?.find((record): record is OptAnswer => record.type === 'OPT');
-  const udpBytes = Math.min(Math.max(opt?.udpPayloadSize ?? 0, UDP_BYTES_DEFAULT), UDP_BYTES_MAX);
+  const udpBytes = Math.max(opt?.udpPayloadSize ?? 0, UDP_BYTES_DEFAULT);
   const query = { head: bytes.subarray(0, end), question, edns: opt !== undefined, udpBytes };
   return opt !== undefined && opt.ednsVersion > 0 ? write(query, 0, 0, [[], [], []], BADVERS_UPPER) : query;
 }
 
 /** Leaves out what does not fit. If answers are missing, the client is told to ask again over TCP. */
-export function writeReply(query: Query, reply: Reply, bytesMax: number): Buffer {
+export function writeReply(query: Query, reply: Reply, bytesMax: number, client: string): Buffer {
   const { rcode, answers, authorities = [], additionals = [] } = reply;
   const flags = rcode === 'REFUSED' ? 0 : AUTHORITATIVE;
-  let room = bytesMax - query.head.length - (query.edns ? OPT_BYTES : 0);
-  const fits = [...answers, ...authorities, ...additionals].findIndex((record) => {
+  const room = bytesMax - query.head.length - (query.edns ? OPT_BYTES : 0);
+  const spare = room - sizeOf(answers) - sizeOf(authorities);
+  if (spare >= 0) {
+    return write(query, flags, RCODES[rcode], [answers, authorities, sizeOf(additionals) <= spare ? additionals : []]);
+  }
+  return write(query, flags | TRUNCATED, RCODES[rcode], [truncate(reply, room, client), [], []]);
+}
+
+const sizeOf = (records: readonly Buffer[]): number => records.reduce((sum, { length }) => sum + length, 0);
+
+/** A client that does not retry takes missing records for removed instances, so it must get the same ones each time. */
+function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string): Buffer[] {
+  const kept = new Set<string>();
+  let room = bytesMax;
+  for (const record of rankFor?.(client) ?? answers) {
     room -= record.length;
-    return room < 0;
-  });
-  if (fits < 0) return write(query, flags, RCODES[rcode], [answers, authorities, additionals]);
-  if (fits >= answers.length) return write(query, flags, RCODES[rcode], [answers, authorities, []]);
-  return write(query, flags | TRUNCATED, RCODES[rcode], [answers.slice(0, fits), [], []]);
+    if (room < 0) break;
+    kept.add(record.toString('latin1'));
+  }
+  return answers.filter((record) => kept.delete(record.toString('latin1')));
 }
 
 /** A response without records that sends the client to TCP. It is no larger than the query. */
@@ -99,7 +110,7 @@ function write(
 
 /** Root name, type 41, the size of queries that this server accepts, extended code, version 0, no flags and options. */
 function optRecord(extendedRcode: number): Buffer {
-  return Buffer.from([0, 0, 41, UDP_BYTES_MAX >> 8, UDP_BYTES_MAX & 0xff, extendedRcode, 0, 0, 0, 0, 0]);
+  return Buffer.from([0, 0, 41, PUBLIC_BYTES_MAX >> 8, PUBLIC_BYTES_MAX & 0xff, extendedRcode, 0, 0, 0, 0, 0]);
 }
 
 /** Returns where the question ends, or undefined if its name refers to another one, as no client writes it. */

@@ -4,6 +4,7 @@
  * outside.
  */
 import { isLoopback } from '../address/host.ts';
+import { PUBLIC_BYTES_MAX } from './udp-size.ts';
 
 /** Responses a second to one client, and how many it may get at once. */
 export const CLIENT_RATE = 1_000;
@@ -25,7 +26,7 @@ export class RateLimit {
 
   /** Counts one response. Returns false if the client has had too many. */
   allows(address: string): boolean {
-    if (isLoopback(address.replace(/^::ffff:/, ''))) return true;
+    if (isLoopback(address)) return true;
     const atMs = this.#nowMs();
     let budget = this.#clients.get(address);
     if (budget === undefined) {
@@ -39,5 +40,11 @@ export class RateLimit {
     if (budget.left < 1) return false;
     budget.left--;
     return true;
+  }
+
+  /** Counts an allowed response once per packet, so that large responses do not raise the bandwidth of an attack. */
+  charge(address: string, bytes: number): void {
+    const budget = this.#clients.get(address);
+    if (budget !== undefined) budget.left -= Math.ceil(bytes / PUBLIC_BYTES_MAX) - 1;
   }
 }

@@ -4,7 +4,9 @@
  */
 import { isIPv4 } from 'node:net';
 import { type Answer, encode } from 'dns-packet';
-import type { Instance } from '../../model/services/instance.ts';
+import { crc32 } from '../../core/util/crc32.ts';
+import { consulStatusOf } from '../../model/services/consul-view.ts';
+import { type Instance, readWeightAttribute } from '../../model/services/instance.ts';
 import { addressHex } from './address-hex.ts';
 
 /** How long resolvers may cache an answer, also a negative one. */
@@ -33,47 +35,82 @@ export function encodeRecord(data: RecordData, owner?: string): Buffer {
   return owner === undefined ? Buffer.concat([QUESTION_NAME, bytes.subarray(1)]) : bytes;
 }
 
-/** The records of one service. */
-export interface ServiceRecords {
-  /** A or AAAA, and the type that it has. */
-  readonly address: Buffer;
-  readonly addressType: 'A' | 'AAAA';
-  readonly srv: Buffer;
+export const addressType = (ip: string): 'A' | 'AAAA' => (isIPv4(ip) ? 'A' : 'AAAA');
+export const encodeAddress = (ip: string, owner?: string): Buffer =>
+  encodeRecord({ type: addressType(ip), data: ip }, owner);
+
+/** One TXT record per entry. As in Consul, a key that starts with `rfc1035-` is left out. */
+export function encodeNodeMeta(meta: Readonly<Record<string, string>>): Buffer[] {
+  return Object.entries(meta).map(([key, value]) => {
+    const text = Buffer.from(/^rfc1035-/i.test(key) ? value : `${key}=${value}`);
+    const data = Array.from({ length: Math.ceil(text.length / TEXT_BYTES_MAX) || 1 }, (_, i) =>
+      text.subarray(i * TEXT_BYTES_MAX, (i + 1) * TEXT_BYTES_MAX),
+    );
+    return encodeRecord({ type: 'TXT', data: data.slice(0, TXT_BYTES_MAX / TEXT_BYTES_MAX) });
+  });
+}
+
+/** An instance with its encoded records. */
+export interface Endpoint {
+  /** The SRV target: the registered host name, or a name for the IP address. */
+  readonly target: string;
+  readonly isHostname: boolean;
+  /** `answer` is for the name in the question, `glue` for `target`. Undefined if the host name is unresolved. */
+  readonly address: { readonly type: 'A' | 'AAAA'; readonly answer: Buffer; readonly glue: Buffer } | undefined;
+  readonly srv: Buffer | undefined;
   readonly txt: Buffer;
-  /** The address of the target of `srv`. */
-  readonly target: Buffer;
+  readonly priority: number;
+  readonly weight: number;
+  /** Of the instance's ID. */
+  readonly hash: number;
 }
 
 export class RecordCache {
   readonly #domain: string;
-  readonly #records = new WeakMap<Instance, ServiceRecords>();
+  readonly #endpoints = new WeakMap<Instance, Endpoint>();
 
   constructor(domain: string) {
     this.#domain = domain;
   }
 
-  of(instance: Instance): ServiceRecords {
-    let records = this.#records.get(instance);
-    if (records === undefined) {
-      records = this.#encode(instance);
-      this.#records.set(instance, records);
+  of(instance: Instance): Endpoint {
+    let endpoint = this.#endpoints.get(instance);
+    if (endpoint === undefined) {
+      endpoint = this.#encode(instance);
+      this.#endpoints.set(instance, endpoint);
     }
-    return records;
+    return endpoint;
   }
 
-  #encode(instance: Instance): ServiceRecords {
-    const { ip, port, weight } = instance;
-    const target = `${addressHex(ip)}.addr.${this.#domain}`;
-    const addressType = isIPv4(ip) ? 'A' : 'AAAA';
+  #encode(instance: Instance): Endpoint {
+    const { id, ip, port, consul } = instance;
+    const target = consul?.hostname ?? `${addressHex(ip)}.addr.${this.#domain}`;
     const priority = priorityOf(instance);
+    const weight = weightOf(instance);
+    // Consul also lists instances without a port.
+    const hasSrv = port !== 0 || consul !== undefined;
     return {
-      address: encodeRecord({ type: addressType, data: ip }),
-      addressType,
-      srv: encodeRecord({ type: 'SRV', data: { priority, weight: uint16(weight, 1), port, target } }),
+      target,
+      isHostname: consul?.hostname !== undefined,
+      address: consul?.isUnresolved
+        ? undefined
+        : { type: addressType(ip), answer: encodeAddress(ip), glue: encodeAddress(ip, target) },
+      srv: hasSrv
+        ? encodeRecord({ type: 'SRV', data: { priority, weight: uint16(weight, 1), port, target } })
+        : undefined,
       txt: encodeRecord({ type: 'TXT', data: texts(instance) }),
-      target: encodeRecord({ type: addressType, data: ip }, target),
+      priority,
+      weight,
+      hash: crc32(Buffer.from(id)),
     };
   }
+}
+
+function weightOf(instance: Instance): number {
+  const { consul, attrs, weight } = instance;
+  const passing = consul?.isUnresolved ? readWeightAttribute(attrs) : weight;
+  // A warning must not send traffic to an instance whose weight an operator has set to 0.
+  return consul && passing > 0 && consulStatusOf(instance) === 'warning' ? consul.warningWeight : passing;
 }
 
 /** Returns the attribute `priority`. Clients use the services with the lowest one, while these can be reached. */

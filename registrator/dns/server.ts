@@ -1,9 +1,12 @@
 /** The DNS server: receives queries over UDP and TCP, and has them answered by the zone. */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { createServer, isIPv6, type Server, type Socket } from 'node:net';
+import { hostname } from 'node:os';
+import { isLoopback } from '../address/host.ts';
 import { type Query, readQuery, TCP_BYTES_MAX, writeReply, writeTruncated } from './message.ts';
 import { QueryCounts, type Transport } from './query-counts.ts';
 import { RateLimit } from './rate-limit.ts';
+import { udpBytesFor } from './udp-size.ts';
 import type { Zone } from './zone.ts';
 
 /** Limit on TCP connections. Further ones are closed at once. */
@@ -16,6 +19,8 @@ const TCP_IDLE_MS = 10_000;
 const UNREAD_BYTES_MAX = 1024 * 1024;
 /** Attempts to find a port that is free for both protocols, if the port is not given. */
 const PORT_ATTEMPTS = 20;
+/** Identifies loopback clients, so that not all hosts get the same subset of a large service. */
+const LOCAL_CLIENT = hostname();
 
 export interface DnsServer {
   readonly port: number;
@@ -47,7 +52,7 @@ export async function serveDns(
       const query = readQuery(bytes);
       if (query === undefined) return;
       whenPrepared(query, zone, () => {
-        const response = answerDatagram(query, zone, limit.allows(client.address), counts);
+        const response = answerDatagram(query, zone, unmapped(client.address), limit, counts);
         if (response !== undefined && tcp.listening) udp.send(response, client.port, client.address, () => {});
       });
     });
@@ -72,25 +77,34 @@ function whenPrepared(query: Query | Buffer, zone: Zone, respond: () => void): v
 function answerDatagram(
   query: Query | Buffer,
   zone: Zone,
-  isAllowed: boolean,
+  client: string,
+  limit: RateLimit,
   counts: QueryCounts,
 ): Buffer | undefined {
-  if (isAllowed) return answer(query, zone, 'udp', counts);
+  if (limit.allows(client)) {
+    const response = answer(query, zone, 'udp', client, counts);
+    limit.charge(client, response.length);
+    return response;
+  }
   counts.add('udp', Buffer.isBuffer(query) ? undefined : query.question.type, 'LIMITED');
   // A client whose address is not forged can go on over TCP.
   return Buffer.isBuffer(query) ? undefined : writeTruncated(query);
 }
 
 /** `query` is either a query or the response that refuses it. */
-function answer(query: Query | Buffer, zone: Zone, transport: Transport, counts: QueryCounts): Buffer {
+function answer(query: Query | Buffer, zone: Zone, transport: Transport, client: string, counts: QueryCounts): Buffer {
   if (Buffer.isBuffer(query)) {
     counts.add(transport, undefined, 'INVALID');
     return query;
   }
   const reply = zone.answer(query.question);
   counts.add(transport, query.question.type, reply.rcode);
-  return writeReply(query, reply, transport === 'udp' ? query.udpBytes : TCP_BYTES_MAX);
+  const bytesMax = transport === 'udp' ? udpBytesFor(client, query.udpBytes) : TCP_BYTES_MAX;
+  return writeReply(query, reply, bytesMax, isLoopback(client) ? LOCAL_CLIENT : client);
 }
+
+/** A dual-stack socket reports IPv4 clients as IPv6 addresses. */
+const unmapped = (address = ''): string => address.replace(/^::ffff:/, '');
 
 /** Over TCP, each message follows its length in two bytes. */
 function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: QueryCounts): void {
@@ -115,7 +129,7 @@ function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: Qu
         return;
       }
       whenPrepared(query, zone, () => {
-        const response = answer(query, zone, 'tcp', counts);
+        const response = answer(query, zone, 'tcp', unmapped(socket.remoteAddress), counts);
         const head = Buffer.alloc(2);
         head.writeUInt16BE(response.length);
         socket.write(Buffer.concat([head, response]));

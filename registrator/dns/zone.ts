@@ -1,36 +1,28 @@
-/**
- * Answers DNS questions from the registered services. It has the names of Consul:
- *
- * - `NAME.service.DOMAIN` and `TAG.NAME.service.DOMAIN`;
- * - `_NAME._tcp.service.DOMAIN` (or `_udp`, or a tag);
- * - `HEX.addr.DOMAIN`, the target of SRV records;
- * - reverse lookups of the addresses of services.
- *
- * Only services that are `up` are in the answers.
- */
-import { isIPv4 } from 'node:net';
+/** Answers DNS questions from the catalog. `names.ts` lists the names. */
+import { isIP } from 'node:net';
 import type { Question } from 'dns-packet';
-import { isUsable } from '../../model/services/catalog.ts';
-import { type Instance, PROTOCOLS, type Protocol } from '../../model/services/instance.ts';
+import { isHostname } from '../../model/services/consul-details.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import type { Catalog } from '../catalog/catalog.ts';
+import { type CatalogNode, SERVER_SERVICE } from '../catalog/node.ts';
 import type { NodeDirectory } from '../catalog/nodes.ts';
-import { dnsLabel } from '../write/layouts.ts';
+import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
 import { reverseHex } from './address-hex.ts';
-import { encodeRecord, RecordCache, TTL_SECONDS } from './records.ts';
+import { answerService, type Records, type ZoneResolver } from './answers.ts';
+import { parseName, type ServiceName, type ZoneName } from './names.ts';
+import { NodeIndex } from './node-index.ts';
+import { addressType, encodeAddress, encodeNodeMeta, encodeRecord, RecordCache, TTL_SECONDS } from './records.ts';
+import { isParentName, selectInstances, serviceLabel } from './selection.ts';
 
 export type Rcode = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL';
 
-/** Encoded records. */
-export interface Reply {
+export interface Reply extends Records {
   readonly rcode: Rcode;
-  readonly answers: readonly Buffer[];
   readonly authorities?: readonly Buffer[];
-  /** Records that save the client a further query. They may be left out. */
-  readonly additionals?: readonly Buffer[];
 }
 
 /** Returns the records of a name with this type. */
-type Lookup = (type: string) => Pick<Reply, 'answers' | 'additionals'>;
+type Lookup = (type: string) => Records;
 
 export interface ZoneOptions {
   /** With or without a final dot. */
@@ -43,6 +35,7 @@ export interface ZoneOptions {
 }
 
 const REFUSED: Reply = { rcode: 'REFUSED', answers: [] };
+const SERVFAIL: Reply = { rcode: 'SERVFAIL', answers: [] };
 const NO_RECORDS = { answers: [] };
 const nothing: Lookup = () => NO_RECORDS;
 /** A short answer to questions for all records (RFC 8482), which are a means to make servers send much data. */
@@ -50,98 +43,133 @@ const MINIMAL = { answers: [encodeRecord({ type: 'HINFO', data: { cpu: 'RFC8482'
 
 export class Zone {
   readonly #domain: string;
+  readonly #datacenter: string;
   readonly #catalog: Catalog;
+  readonly #nodes: NodeDirectory | undefined;
+  readonly #nodeIndex: NodeIndex;
   readonly #ownAddress: ZoneOptions['ownAddress'];
   readonly #records: RecordCache;
 
-  constructor({ domain, catalog, ownAddress }: ZoneOptions) {
+  constructor({ domain, datacenter = DEFAULT_DATACENTER, catalog, nodes, ownAddress }: ZoneOptions) {
     this.#domain = domain.toLowerCase().replace(/^\.+|\.+$/g, '');
+    this.#datacenter = datacenter.toLowerCase();
     this.#catalog = catalog;
+    this.#nodes = nodes;
+    this.#nodeIndex = new NodeIndex(nodes);
     this.#ownAddress = ownAddress;
     this.#records = new RecordCache(this.#domain);
   }
 
   /** Returns a promise if the answer for this name should wait, because held instances have not been probed yet. */
   prepare(name: string): Promise<void> | undefined {
-    const suffix = `.service.${this.#domain}`;
-    const lower = name.toLowerCase();
-    if (!lower.endsWith(suffix)) return undefined;
-    return this.#catalog.demand(splitServiceName(lower.slice(0, -suffix.length).split('.')).name);
+    const parsed = this.#parse(name);
+    return parsed?.kind === 'service' ? this.#catalog.demand(parsed.name) : undefined;
   }
 
-  /** Refuses every name outside of the domain, except for the addresses of services. */
-  answer({ name: written, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): Reply {
-    const name = written.toLowerCase();
-    const inside = name === this.#domain || name.endsWith(`.${this.#domain}`);
-    const address = inside ? undefined : reverseHex(name);
-    if ((!inside && address === undefined) || kind !== 'IN' || type === 'AXFR' || type === 'IXFR') return REFUSED;
-    if (this.#catalog.revision === 0) return { rcode: 'SERVFAIL', answers: [] };
-    if (address !== undefined) return this.#reverse(address, type, name);
-    const labels = name === this.#domain ? [] : name.slice(0, -this.#domain.length - 1).split('.');
-    const lookup = this.#find(labels);
-    if (lookup === undefined) return { rcode: 'NXDOMAIN', answers: [], authorities: [this.#soa(this.#domain)] };
+  /** Refuses every name outside of the domain, except for the addresses of services and nodes. */
+  answer({ name, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): Reply {
+    if (kind !== 'IN' || type === 'AXFR' || type === 'IXFR') return REFUSED;
+    const parsed = this.#parse(name);
+    if (parsed === undefined) return this.#reverse(name.toLowerCase(), type);
+    if (this.#catalog.revision === 0) return SERVFAIL;
+    const lookup = this.#find(parsed);
+    if (lookup === undefined) {
+      if (this.#nodes?.isReady === false && (parsed.kind === 'node' || namesServers(parsed))) return SERVFAIL;
+      return { rcode: 'NXDOMAIN', answers: [], authorities: [this.#soa(this.#domain)] };
+    }
     const records = type === 'ANY' ? MINIMAL : lookup(type);
     if (records.answers.length > 0) return { rcode: 'NOERROR', ...records };
     return { rcode: 'NOERROR', answers: [], authorities: [this.#soa(this.#domain)] };
   }
 
-  /** Returns undefined if the name does not exist. A name above an existing one exists, but has no records. */
-  #find(labels: readonly string[]): Lookup | undefined {
-    if (labels.length === 0) return (type) => this.#apex(type);
-    const last = labels.at(-1);
-    const rest = labels.slice(0, -1);
-    if (rest.length === 0) {
-      const ip = last === 'ns' ? this.#ownAddress() : undefined;
-      if (ip !== undefined) return addressLookup(ip);
-      return last === 'service' || last === 'addr' ? nothing : undefined;
-    }
-    if (last === 'addr') {
-      const [instance] = rest.length === 1 ? this.#catalog.at(rest[0]!) : [];
-      return instance === undefined ? undefined : addressLookup(instance.ip);
-    }
-    return last === 'service' ? this.#service(rest) : undefined;
+  #parse(name: string): ZoneName | undefined {
+    return parseName(name, this.#domain, this.#datacenter);
   }
 
-  #service(labels: readonly string[]): Lookup | undefined {
-    const { name, tag, protocol } = splitServiceName(labels);
-    // A resolver that asks label by label stops at a name that does not exist, so the names above others must exist:
-    // `_tcp` and `_TAG`, and `b.NAME` for the tag `a.b`.
-    const isAbove = (): boolean =>
-      (labels.length === 1 && labels[0]!.startsWith('_')) ||
-      this.#catalog.named(name, isUsable).some(({ tags }) => tags.some((one) => one.toLowerCase().endsWith(`.${tag}`)));
-    const found = this.#catalog.named(name, (instance) => {
-      return (
-        isUsable(instance) &&
-        (protocol !== undefined ? instance.protocol === protocol : tag === '' || hasTag(instance, tag))
-      );
-    });
-    if (found.length > 0) return (type) => this.#serviceRecords(inRandomOrder(found), type);
-    return isAbove() ? nothing : undefined;
+  /** Returns undefined if the name does not exist. */
+  #find(name: ZoneName): Lookup | undefined {
+    if (name.kind === 'apex') return (type) => this.#apex(type);
+    if (name.kind === 'parent') return nothing;
+    if (name.kind === 'service') return this.#service(name);
+    if (name.kind === 'node') return this.#node(name.name);
+    const ips = this.#ipsOf(name);
+    return ips.length === 0 ? undefined : (type) => ({ answers: encodeAddresses(ips, type) });
   }
 
-  #serviceRecords(instances: readonly Instance[], type: string): Pick<Reply, 'answers' | 'additionals'> {
-    if (type === 'TXT') return { answers: instances.map((instance) => this.#records.of(instance).txt) };
-    if (type !== 'SRV' && type !== 'A' && type !== 'AAAA') return NO_RECORDS;
-    // Several services can have one address.
-    const byIp = new Map(instances.map((instance) => [instance.ip, this.#records.of(instance)]));
-    if (type !== 'SRV') {
-      const records = [...byIp.values()].filter(({ addressType }) => addressType === type);
-      return { answers: records.map(({ address }) => address) };
+  #service(name: ServiceName): Lookup | undefined {
+    const endpoints = this.#instancesOf(name).map((instance) => this.#records.of(instance));
+    if (endpoints.length > 0) return (type) => answerService(endpoints, type, this.#resolve);
+    return isParentName(this.#catalog, name) ? nothing : undefined;
+  }
+
+  #instancesOf(name: ServiceName): Instance[] {
+    const registered = selectInstances(this.#catalog, name);
+    return namesServers(name) ? [...registered, ...this.#nodeIndex.servers] : registered;
+  }
+
+  /** As in Consul, a node resolves whatever its health. */
+  #node(name: string): Lookup | undefined {
+    const node = this.#nodes?.get(name);
+    if (node !== undefined) return (type) => ({ answers: this.#nodeRecords(node, type) });
+    return this.#nodes?.all().some((each) => each.name.toLowerCase().endsWith(`.${name}`)) ? nothing : undefined;
+  }
+
+  #nodeRecords({ address, meta }: CatalogNode, type: string): Buffer[] {
+    if (type === 'TXT') return encodeNodeMeta(meta);
+    if (isIP(address) !== 0) return encodeAddresses([address], type);
+    return [encodeRecord({ type: 'CNAME', data: address }), ...(this.#resolve(address, type) ?? [])];
+  }
+
+  readonly #resolve: ZoneResolver = (hostname, type) => {
+    const name = this.#parse(hostname);
+    // With a domain such as `example.org`, other hosts in it belong to another name server.
+    return name && name.kind !== 'unknown' ? encodeAddresses(this.#ipsOf(name), type, hostname) : undefined;
+  };
+
+  /** Does not follow host names, which could form a loop. */
+  #ipsOf(name: ZoneName): string[] {
+    const ifIp = (address = ''): string[] => (isIP(address) === 0 ? [] : [address]);
+    switch (name.kind) {
+      case 'service':
+        return [
+          ...new Set(
+            this.#instancesOf(name)
+              .filter(hasIp)
+              .map(({ ip }) => ip),
+          ),
+        ];
+      case 'node':
+        return ifIp(this.#nodes?.get(name.name)?.address);
+      case 'addr':
+        return ifIp([...this.#catalog.at(name.name)].find(hasIp)?.ip ?? this.#nodeIndex.at(name.name)?.address);
+      case 'ns':
+        return ifIp(this.#ownAddress());
+      default:
+        return [];
     }
-    const answers = instances.filter(({ port }) => port !== 0).map((instance) => this.#records.of(instance).srv);
-    return { answers, additionals: [...byIp.values()].map(({ target }) => target) };
   }
 
-  /** An address without services belongs to somebody else's zone. */
-  #reverse(hex: string, type: string, name: string): Reply {
-    const names = new Set([...this.#catalog.at(hex)].map((instance) => dnsLabel(instance.name)));
-    if (names.size === 0) return REFUSED;
+  /** An unknown address belongs to somebody else's zone. */
+  #reverse(name: string, type: string): Reply {
+    const hex = reverseHex(name);
+    if (hex === undefined) return REFUSED;
+    if (this.#catalog.revision === 0) return SERVFAIL;
+    const names = this.#namesAt(hex);
+    if (names.length === 0) return REFUSED;
     if (type !== 'PTR') return { rcode: 'NOERROR', answers: [], authorities: [this.#soa(name)] };
-    const answers = [...names].map((label) => encodeRecord({ type, data: `${label}.service.${this.#domain}` }));
-    return { rcode: 'NOERROR', answers };
+    return { rcode: 'NOERROR', answers: names.map((data) => encodeRecord({ type, data })) };
   }
 
-  #apex(type: string): Pick<Reply, 'answers'> {
+  /** The services at an address, or else its node. */
+  #namesAt(hex: string): string[] {
+    const services = new Set([...this.#catalog.at(hex)].filter(hasIp).map(({ name }) => name));
+    const labels = new Set([...services].map((name) => serviceLabel(this.#catalog, name)));
+    if (labels.size > 0) return [...labels].map((label) => `${label}.service.${this.#domain}`);
+    const node = this.#nodeIndex.at(hex);
+    return node === undefined ? [] : [`${node.name}.node.${this.#datacenter}.${this.#domain}`].filter(isHostname);
+  }
+
+  #apex(type: string): Records {
     if (type === 'SOA') return { answers: [this.#soa(this.#domain)] };
     return { answers: type === 'NS' ? [encodeRecord({ type, data: `ns.${this.#domain}` })] : [] };
   }
@@ -160,26 +188,13 @@ export class Zone {
   }
 }
 
-function splitServiceName(labels: readonly string[]): { name: string; tag: string; protocol: Protocol | undefined } {
-  const [first = '', second = ''] = labels;
-  const isSrvName = labels.length === 2 && first.startsWith('_') && second.startsWith('_');
-  if (!isSrvName) return { name: labels.at(-1)!, tag: labels.slice(0, -1).join('.'), protocol: undefined };
-  const tag = second.slice(1);
-  return { name: first.slice(1), tag, protocol: PROTOCOLS.find((one) => one === tag) };
+const hasIp = ({ consul }: Instance): boolean => !consul?.isUnresolved;
+
+function namesServers(name: ZoneName): boolean {
+  return name.kind === 'service' && name.name === SERVER_SERVICE && !name.tag && (name.protocol ?? 'tcp') === 'tcp';
 }
 
-function addressLookup(ip: string): Lookup {
-  const own = isIPv4(ip) ? 'A' : 'AAAA';
-  return (type) => (type === own ? { answers: [encodeRecord({ type: own, data: ip })] } : NO_RECORDS);
-}
-
-function hasTag({ tags }: Instance, wanted: string): boolean {
-  return tags.some((tag) => tag.toLowerCase() === wanted || dnsLabel(tag) === wanted);
-}
-
-/** Clients mostly use the first record, so services with a higher weight come first more often. */
-function inRandomOrder(instances: Instance[]): readonly Instance[] {
-  if (instances.length === 1) return instances;
-  const order = new Map(instances.map((instance) => [instance, -Math.log(1 - Math.random()) / instance.weight]));
-  return instances.sort((a, b) => order.get(a)! - order.get(b)!);
+/** Without `type`, encodes both A and AAAA records. */
+function encodeAddresses(ips: readonly string[], type?: string, owner?: string): Buffer[] {
+  return ips.filter((ip) => type === undefined || addressType(ip) === type).map((ip) => encodeAddress(ip, owner));
 }

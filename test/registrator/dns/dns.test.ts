@@ -5,9 +5,15 @@ import { decode, encode, type Packet, type RecordType } from 'dns-packet';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../registrator/catalog/catalog.ts';
-import { readQuery, UDP_BYTES_MAX } from '../../../registrator/dns/message.ts';
+import { readQuery } from '../../../registrator/dns/message.ts';
 import { CLIENT_RATE, CLIENTS_MAX, RateLimit } from '../../../registrator/dns/rate-limit.ts';
 import { type DnsServer, QUERY_BYTES_MAX, serveDns, TCP_CONNECTIONS_MAX } from '../../../registrator/dns/server.ts';
+import {
+  LOOPBACK_BYTES_MAX,
+  PRIVATE_BYTES_MAX,
+  PUBLIC_BYTES_MAX,
+  udpBytesFor,
+} from '../../../registrator/dns/udp-size.ts';
 import { Zone } from '../../../registrator/dns/zone.ts';
 import { fixedCatalog, json, ROOT } from './names.ts';
 
@@ -135,7 +141,7 @@ describe('the DNS server', () => {
     for (const [fields, bytesMax] of [
       [{}, 512],
       [opt(900), 900],
-      [opt(65_000), UDP_BYTES_MAX],
+      [opt(3_000), 3_000],
     ] as const) {
       const response = await datagram(query('many.service.roster', fields));
       const { flag_tc: truncated, answers } = decode(response);
@@ -250,7 +256,26 @@ describe('the DNS server', () => {
   });
 });
 
+it.each([
+  ['127.0.0.1', LOOPBACK_BYTES_MAX],
+  ['::1', LOOPBACK_BYTES_MAX],
+  ['172.17.0.2', PRIVATE_BYTES_MAX],
+  ['fd00::1', PRIVATE_BYTES_MAX],
+  ['192.0.2.1', PUBLIC_BYTES_MAX],
+  ['2001:db8::1', PUBLIC_BYTES_MAX],
+  ['fe80::1%eth0', PUBLIC_BYTES_MAX],
+])('limits UDP responses to %s to %i bytes', (client, bytesMax) => {
+  expect([udpBytesFor(client, 512), udpBytesFor(client, 65_535)]).toEqual([512, bytesMax]);
+});
+
 describe('the rate limit', () => {
+  it('counts a large response once per packet', () => {
+    const limit = new RateLimit(() => 0);
+    let sent = 0;
+    for (; limit.allows('10.0.0.1'); sent++) limit.charge('10.0.0.1', 4 * PUBLIC_BYTES_MAX);
+    expect(sent).toBe(CLIENT_RATE / 4);
+  });
+
   it('limits each client, but none on this host', () => {
     let nowMs = 0;
     const limit = new RateLimit(() => nowMs);

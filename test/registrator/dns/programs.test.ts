@@ -1,6 +1,9 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
-import { EventEmitter } from 'node:events';
+import { EventEmitter, once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { runRegistrator } from '../../../registrator/cli.ts';
@@ -118,6 +121,39 @@ describe('an agent that serves the API and DNS', () => {
     );
     expect(await ask('nothing.service.example.org')).toMatch(/status: NXDOMAIN.*SOA/s);
     expect(await ask('example.com')).toMatch(/status: REFUSED/);
+  });
+
+  it("fills HAProxy's server-template with all instances, and keeps them in use", async (context) => {
+    const { haproxy } = requirePeers(context, 'haproxy');
+    const folder = await mkdtemp(join(tmpdir(), 'roster-haproxy-'));
+    const [config, statsPort] = [join(folder, 'haproxy.cfg'), await freePort()];
+    await writeFile(
+      config,
+      `resolvers agent
+        nameserver agent 127.0.0.1:${dnsPort}
+        accepted_payload_size 8192
+      listen many
+        mode http
+        bind 127.0.0.1:${statsPort}
+        stats uri /stats
+        server-template s ${MANY} _many._tcp.service.example.org resolvers agent resolve-prefer ipv4 init-addr none\n`,
+    );
+    const child = spawn(haproxy, ['-db', '-f', config], { stdio: 'ignore' });
+    const exited = once(child, 'exit');
+    const read = async (port: number, path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
+    const serversInUse = async () => (await read(statsPort, '/stats;csv')).match(/^many,s\d+,.*,no check,/gm)?.length;
+    const srvQueries = async () =>
+      Number(/"udp",type="SRV",outcome="NOERROR"} (\d+)/.exec(await read(metricsPort, '/metrics'))?.[1]);
+    try {
+      await expect.poll(serversInUse).toBe(MANY);
+      const before = await srvQueries();
+      await expect.poll(srvQueries).toBeGreaterThan(before + 1);
+      expect(await serversInUse()).toBe(MANY);
+    } finally {
+      child.kill('SIGKILL');
+      await exited;
+      await rm(folder, { recursive: true });
+    }
   });
 
   it('gives Prometheus its targets', async (context) => {

@@ -1,0 +1,47 @@
+/** Builds the answer for the healthy endpoints of a service. */
+import { inRandomOrder, inStableOrder } from './order.ts';
+import { type Endpoint, encodeRecord } from './records.ts';
+
+/** Encoded records. */
+export interface Records {
+  readonly answers: readonly Buffer[];
+  /** Records that save the client a further query. They may be left out. */
+  readonly additionals?: readonly Buffer[];
+  /** Returns the answers in the order in which they get a place in a truncated response. */
+  readonly rankFor?: (client: string) => readonly Buffer[];
+}
+
+/** Returns the address records of a host name, or undefined if the name is outside the zone. */
+export type ZoneResolver = (hostname: string, type?: string) => Buffer[] | undefined;
+
+/**
+ * A CNAME cannot stand next to other records, so as in Consul, it is used only if no endpoint has an IP address. Its
+ * target's address follows, because stub resolvers do not ask again.
+ */
+export function answerService(endpoints: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
+  const glueOf = ({ target, isHostname, address }: Endpoint, only?: string): Buffer[] =>
+    (isHostname ? resolve(target, only) : undefined) ??
+    (address && (!only || only === address.type) ? [address.glue] : []);
+  const shuffled = inRandomOrder(endpoints);
+  if (type !== 'SRV' && endpoints.every(({ isHostname }) => isHostname)) {
+    const chosen = shuffled.find((endpoint) => glueOf(endpoint, type).length > 0) ?? shuffled[0]!;
+    return { answers: [encodeRecord({ type: 'CNAME', data: chosen.target }), ...glueOf(chosen, type)] };
+  }
+  return {
+    answers: listRecords(shuffled, type),
+    additionals: type === 'SRV' ? uniqueTargets(shuffled).flatMap((endpoint) => glueOf(endpoint)) : [],
+    rankFor: (client) => listRecords(inStableOrder(endpoints, client), type),
+  };
+}
+
+function listRecords(endpoints: readonly Endpoint[], type: string): Buffer[] {
+  if (type === 'TXT') return endpoints.map(({ txt }) => txt);
+  if (type === 'SRV') return endpoints.map(({ srv }) => srv).filter((srv) => srv !== undefined);
+  return uniqueTargets(endpoints).flatMap(({ isHostname, address }) =>
+    !isHostname && address?.type === type ? address.answer : [],
+  );
+}
+
+function uniqueTargets(endpoints: readonly Endpoint[]): Endpoint[] {
+  return [...new Map(endpoints.map((endpoint) => [endpoint.target, endpoint])).values()];
+}
