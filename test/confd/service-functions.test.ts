@@ -25,13 +25,13 @@ const INSTANCES = [
   instance('c', { node: 'n3', port: 0 }),
 ];
 
-function render(file: string, text: string, queries: ServiceQuery[] = []): string {
+function render(file: string, text: string, queries: ServiceQuery[] = [], instances = INSTANCES): string {
   const tree = new KeyTree();
   for (const [key, value] of Object.entries(KEYS)) tree.set(key, value);
   const services = {
     instances: (query: ServiceQuery) => {
       queries.push(query);
-      return INSTANCES;
+      return instances;
     },
     summaries: () => [{ name: 'web', tags: ['blue'] }],
   };
@@ -42,6 +42,13 @@ function render(file: string, text: string, queries: ServiceQuery[] = []): strin
 }
 
 describe('a consul-template file', () => {
+  it('sees the ID, metadata and weights that a Consul client registered', () => {
+    const consul = { id: 'pg/a', meta: { apiVersion: '2' }, warningWeight: 3 };
+    const text = '{{range service "web"}}{{.ID}} {{.ServiceMeta.apiVersion}} {{.Weights.Warning}}{{end}}';
+    const rendered = ['a.ctmpl', 'a.tmpl'].map((file) => render(file, text, [], [instance('n:a:80', { consul })]));
+    expect(rendered).toEqual(['pg/a 2 3', 'n:a:80 2 3']);
+  });
+
   it.each([
     ['{{range service "web"}}{{.Node}}={{.Address}}:{{.Port}} {{end}}', 'n1=10.0.0.1:80 n2=10.0.0.1:80 n3=10.0.0.1:0 '],
     ['{{range service "web"}}{{.Tags | join ","}}{{if .Tags | contains "blue"}}!{{end}};{{end}}', 'green;blue,v1!;;'],

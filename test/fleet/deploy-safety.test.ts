@@ -55,6 +55,21 @@ describe.concurrent('service and node commands', () => {
       expect(await output(site, 'service list --prefix /svc')).toBe('No services are registered.\n');
     }));
 
+  it('do not report a resume while the former ID of a Consul definition is drained', ({ expect }) =>
+    withSite(async (site) => {
+      const consul = { id: 'web1', formerId: 'web1' };
+      await put(site, {
+        '/catalog/web/a:web1:80': JSON.stringify({ ip: '10.0.0.1', port: 80, state: 'draining', consul }),
+        '/_roster/overrides/web/web1': '{"state":"draining"}',
+      });
+      expect(await site.ctl('service resume web a:web1:80')).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('former ID "web1"'),
+      });
+      expect((await site.ctl('service resume web web1')).code).toBe(0);
+      expect(await output(site, 'get --prefix /_roster/overrides/')).toBe('');
+    }));
+
   it('wait for templates that select unhealthy or drained instances', ({ expect }) =>
     withSite(async (site) => {
       const check = { tcp: true, fall: 1, grace: 0 };

@@ -11,8 +11,8 @@ import { eventually } from '../wait.ts';
  * Only the ports differ.
  */
 const recorded = (port: number) => ({
-  web: `{"ID":"vm:web-1:80","Name":"shop-80","Tags":["blue","v1"],"Port":${port},"Address":"127.0.0.1","Meta":{"check_http":"/up","check_interval":"1s","zone":"a"},"Check":{"Interval":"1s","HTTP":"http://127.0.0.1:${port}/up"},"Checks":null}`,
-  dns: `{"ID":"vm:web-1:53:udp","Name":"dns","Tags":["blue","v1","udp"],"Port":${port},"Address":"127.0.0.1","Check":null,"Checks":null}`,
+  web: `{"ID":"h1:web-1:80","Name":"shop-80","Tags":["blue","v1"],"Port":${port},"Address":"127.0.0.1","Meta":{"check_http":"/up","check_interval":"1s","zone":"a"},"Check":{"Interval":"1s","HTTP":"http://127.0.0.1:${port}/up"},"Checks":null}`,
+  dns: `{"ID":"h1:web-1:53:udp","Name":"dns","Tags":["blue","v1","udp"],"Port":${port},"Address":"127.0.0.1","Check":null,"Checks":null}`,
 });
 
 describe("Consul's agent API", () => {
@@ -41,7 +41,7 @@ describe("Consul's agent API", () => {
   const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
   const get = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/agent/${path}`)).text);
 
-  it('serves the requests of registrator, which keeps its ids as keys', async () => {
+  it('serves the requests of registrator, whose IDs are keys if they name this node', async () => {
     expect(await agent.ask('GET', '/v1/status/leader')).toEqual({ status: 200, text: '"127.0.0.1:8300"\n' });
     let status = 500;
     const server = createServer((request, response) => response.writeHead(request.url === '/up' ? status : 404).end());
@@ -51,16 +51,16 @@ describe("Consul's agent API", () => {
     expect(await put('service/register', web)).toEqual({ status: 200, text: '' });
     expect(await put('service/register', dns)).toEqual({ status: 200, text: '' });
     await eventually('one is registered', async () => Object.keys(await pairs()).length === 1);
-    expect(await pairs()).toEqual({ [`${prefix}/dns/vm:web-1:53:udp`]: `127.0.0.1:${port}` });
+    expect(await pairs()).toEqual({ [`${prefix}/dns/h1:web-1:53:udp`]: `127.0.0.1:${port}` });
     expect(await get('checks')).toMatchObject({
-      'service:vm:web-1:80': { Status: 'critical', ServiceID: 'vm:web-1:80', ServiceName: 'shop-80', Type: 'http' },
+      'service:h1:web-1:80': { Status: 'critical', ServiceID: 'h1:web-1:80', ServiceName: 'shop-80', Type: 'http' },
     });
     status = 200;
     await eventually('both are registered', async () => Object.keys(await pairs()).length === 2);
     server.close();
     expect(await get('services')).toMatchObject({
-      'vm:web-1:80': { Service: 'shop-80', Tags: ['blue', 'v1'], Meta: { zone: 'a' }, Port: port },
-      'vm:web-1:53:udp': { Service: 'dns', Tags: ['blue', 'v1', 'udp'], Address: '127.0.0.1' },
+      'h1:web-1:80': { Service: 'shop-80', Tags: ['blue', 'v1'], Meta: { zone: 'a' }, Port: port },
+      'h1:web-1:53:udp': { Service: 'dns', Tags: ['blue', 'v1', 'udp'], Address: '127.0.0.1' },
     });
     for (const id of Object.keys(await get('services')))
       expect((await put(`service/deregister/${id}`)).status).toBe(200);
@@ -145,8 +145,8 @@ describe("Consul's agent API", () => {
     const cases: [string, unknown, number, string][] = [
       ['service/register', { Port: 1 }, 400, 'Missing service name'],
       ['service/register', { Name: 'a', Prot: 1 }, 400, 'Request decode failed: Unrecognized key: "prot"'],
-      ['service/register', { Name: 'a', Port: -1 }, 400, 'service.port: expected a single port'],
-      ['service/register', { Name: 'a', Port: 1, Address: 'db.example' }, 400, 'expected an IPv4 or IPv6 address'],
+      ['service/register', { Name: 'a', Port: -1 }, 400, 'port: expected an integer from 0 to 65535'],
+      ['service/register', { Name: 'a', Port: 1, Address: 'db example' }, 400, 'Invalid service address'],
       [
         'service/register',
         { Name: 'a', Port: 1, Kind: 'connect-proxy' },
