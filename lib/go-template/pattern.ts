@@ -76,7 +76,8 @@ export function findPattern(pattern: string, text: string): string | undefined {
 
 /** Returns for each text whether the pattern matches a part of it. All of them share the time limit. */
 export function testPattern(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
-  return run<boolean[]>(testing, { texts, pattern: compile(pattern) }, timeoutMs);
+  const compiled = compile(pattern);
+  return texts.length === 0 ? [] : run<boolean[]>(testing, { texts, pattern: compiled }, timeoutMs);
 }
 
 /** Replaces all matches. `by` refers to groups as in Go: `$1`, `${1}` and `${name}`; `$$` is a dollar sign. */

@@ -13,6 +13,8 @@ export interface CheckResult {
   readonly output: string;
   /** `http`, `tcp`, `grpc`, `script`, `ttl` or `maintenance`. */
   readonly type: string;
+  /** External checks only: what a monitor such as consul-esm should run. Roster only stores it. */
+  readonly definition?: Readonly<Record<string, unknown>> | undefined;
 }
 
 /** Returns undefined unless `value` is a list of check results. */
@@ -21,10 +23,10 @@ export function readCheckResults(value: unknown): CheckResult[] | undefined {
   const checks: CheckResult[] = [];
   for (const check of value) {
     if (!isObject(check)) return undefined;
-    const { id, name = '', status, notes = '', output = '', type = '' } = check;
+    const { id, name = '', status, notes = '', output = '', type = '', definition } = check;
     if (!isString(id) || !isString(name) || !isOneOf(status, CHECK_STATUSES)) return undefined;
     if (!isString(notes) || !isString(output) || !isString(type)) return undefined;
-    checks.push({ id, name, status, notes, output, type });
+    checks.push({ id, name, status, notes, output, type, ...(isObject(definition) && { definition }) });
   }
   return checks;
 }

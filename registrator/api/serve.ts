@@ -5,6 +5,7 @@ import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
+import type { ListMembers } from '../consul/catalog/access.ts';
 import { DEFAULT_DATACENTER, provideDatacenter } from '../consul/datacenter.ts';
 import { consulRoutes } from '../consul/routes.ts';
 import { unavailableRoutes } from '../consul/unavailable.ts';
@@ -24,6 +25,9 @@ GET            /health, /ready, /metrics
 Consul API     /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
 `;
 
+/** Reads whose cost grows with the number of instances. The catalog's routes pace themselves. */
+const PACED = ['/services/*', '/sd/*', '/metrics', '/v1/agent/*'];
+
 export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   /** Counts the blocking queries of all addresses. */
   readonly waits: Waits;
@@ -32,6 +36,7 @@ export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   readonly datacenter?: string | undefined;
   readonly readers?: () => Readers;
   readonly hasLeader: () => Promise<boolean>;
+  readonly listMembers?: ListMembers | undefined;
 }
 
 /** `more` holds additional routes. Rejects if the server cannot listen on the address. */
@@ -40,7 +45,7 @@ export function serveApi(
   sources: ApiSources,
   address: ListenAddress,
   more: Hono,
-  { waits, guard, hasLeader, readers, datacenter = DEFAULT_DATACENTER, ...options }: ApiOptions,
+  { waits, guard, hasLeader, listMembers, readers, datacenter = DEFAULT_DATACENTER, ...options }: ApiOptions,
 ): Promise<Listener> {
   const app = new Hono();
   app.onError((error, context) => {
@@ -50,8 +55,9 @@ export function serveApi(
   app.use(provideDatacenter(datacenter));
   app.use(limitMostBodies);
   app.route('/', guard);
+  app.on('GET', PACED, (_context, next) => waits.pacer.turn().then(next));
   app.route('/', serviceRoutes(agent, sources.registrations));
-  app.route('/', consulRoutes(agent, sources, { waits, hasLeader }));
+  app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers }));
   app.route('/', endpoints(agent, { readers }));
   app.route('/', more);
   app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));

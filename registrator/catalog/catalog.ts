@@ -44,6 +44,8 @@ export class Catalog {
   readonly #stop = new AbortController();
   /** By the name as a {@link dnsLabel}. */
   readonly #byLabel = new SetIndex<InstanceList>();
+  /** The names of the services with listed instances, by their lowercase form. */
+  readonly #spellings = new SetIndex<string>();
   /** By address as {@link addressHex}. */
   readonly #byAddress = new SetIndex<Listed>();
   readonly #skipped = new SkippedKeys((skipped) => this.#log.warn(skipped, 'invalid service record skipped'));
@@ -51,7 +53,7 @@ export class Catalog {
   readonly #revisions = new Map<string, number>();
   #running: Promise<void> | undefined;
   #revision = 0;
-  #firstRevision = 0;
+  #isListed = false;
   readonly #listeners: CatalogListener[] = [];
   readonly #waiting = new Set<() => void>();
 
@@ -91,11 +93,6 @@ export class Catalog {
     return this.#revision;
   }
 
-  /** The revision of the first list; 0 before it. */
-  get firstRevision(): number {
-    return this.#firstRevision;
-  }
-
   /** Calls `listener` for each change after the first list. */
   onChange(listener: CatalogListener): void {
     this.#listeners.push(listener);
@@ -128,8 +125,13 @@ export class Catalog {
   /** Like {@link after}, for a revision that a client knows from another agent: it may have changed no service. */
   async reach(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#revision >= revision) return;
-    this.#client.requestProgress?.();
+    this.requestProgress();
     await this.after(revision - 1, timeoutMs, signal);
+  }
+
+  /** Asks the store for its current revision. */
+  requestProgress(): void {
+    this.#client.requestProgress?.();
   }
 
   /** Must be called when a client asks for a service, or for all. The answer waits for the promise, if there is one. */
@@ -152,6 +154,15 @@ export class Catalog {
   /** Returns the services with this name, which is compared as DNS does. */
   named(name: string, filter?: InstanceFilter): Listed[] {
     return this.#listsNamed(name).flatMap((list) => list.select(filter));
+  }
+
+  /** Returns the names of the listed services that differ from this one at most in case. */
+  spellingsOf(name: string): ReadonlySet<string> {
+    return this.#spellings.get(name.toLowerCase());
+  }
+
+  instancesOf(name: string, filter?: InstanceFilter): Listed[] {
+    return this.#reader.state.findList({ prefix: this.root, name })?.select(filter) ?? [];
   }
 
   /** Returns the usable instances of a service, with the guard for those that have no marker. */
@@ -216,12 +227,14 @@ export class Catalog {
   #advance(revision: number): void {
     this.#revision = revision;
     this.#publish(this.#reader.settle());
-    this.#firstRevision ||= revision;
+    this.#isListed = true;
     for (const end of this.#waiting) end();
   }
 
   #publish(settled: Settled): void {
     for (const list of settled.lists) {
+      if (hasListed(list)) this.#spellings.add(list.name.toLowerCase(), list.name);
+      else this.#spellings.delete(list.name.toLowerCase(), list.name);
       if (list.instances.size > 0) this.#byLabel.add(dnsLabel(list.name), list);
       else this.#byLabel.delete(dnsLabel(list.name), list);
     }
@@ -229,7 +242,12 @@ export class Catalog {
       if (before !== undefined) this.#byAddress.delete(addressHex(before.ip), before);
       if (after !== undefined) this.#byAddress.add(addressHex(after.ip), after);
     }
-    if (this.#firstRevision === 0 || settled.lists.length === 0) return;
+    if (!this.#isListed || settled.lists.length === 0) return;
     for (const listener of this.#listeners) listener(settled, this.#revision);
   }
+}
+
+function hasListed({ instances }: InstanceList): boolean {
+  for (const { published } of instances.values()) if (published !== undefined) return true;
+  return false;
 }

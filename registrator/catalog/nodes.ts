@@ -26,6 +26,8 @@ export interface DirectoryChange {
   readonly nodes: readonly NodeChange[];
   /** Includes held instances that have gained or lost their place in a list. */
   readonly instances: readonly InstanceChange[];
+  /** Services whose filtered lists may have changed as well, because held instances fill each one separately. */
+  readonly holding: readonly string[];
 }
 
 export interface NodeSources {
@@ -45,6 +47,8 @@ export class NodeDirectory {
   readonly #instances = new SetIndex<Listed>();
   /** The held instances in the unfiltered list, by service. */
   readonly #held = new SetIndex<Listed>();
+  /** The services that hold an instance for any filter. */
+  readonly #holding = new Set<string>();
   readonly #listeners: ((change: DirectoryChange) => void)[] = [];
   readonly #waiting = new Set<() => void>();
   readonly #stop = new AbortController();
@@ -126,6 +130,7 @@ export class NodeDirectory {
     await this.#catalog.listed();
     const instances = this.#catalog.all();
     for (const instance of instances) this.#add(instance);
+    for (const { service } of this.#catalog.holds) this.#holding.add(service);
     this.#update([...instances.map(nodeNameOf), ...(local ? [local.name] : [])]);
     this.#catalog.onChange((settled) => this.#applyInstances(settled));
     local?.onChange(() => this.#update([local.name]));
@@ -161,6 +166,8 @@ export class NodeDirectory {
     }
     const all = [...changes];
     for (const list of lists) {
+      if (list.held.length > 0) this.#holding.add(list.name);
+      else this.#holding.delete(list.name);
       const added = new Set(list.selectHeld().map(({ view }) => view));
       for (const instance of this.#held.get(list.name)) {
         if (added.delete(instance)) continue;
@@ -173,7 +180,8 @@ export class NodeDirectory {
       }
     }
     const names = all.flat().flatMap((instance) => (instance ? nodeNameOf(instance) : []));
-    this.#update(names, all);
+    const holding = lists.flatMap(({ name, held }) => (held.length > 0 ? name : []));
+    this.#update(names, all, holding);
   }
 
   #add(instance: Listed): void {
@@ -186,9 +194,11 @@ export class NodeDirectory {
     this.#held.delete(instance.name, instance);
   }
 
-  #update(names: readonly string[], instances: readonly InstanceChange[] = []): void {
+  #update(names: readonly string[], instances: readonly InstanceChange[] = [], holding: readonly string[] = []): void {
     const nodes = [...new Set(names)].flatMap((name) => this.#rebuild(name) ?? []);
-    if (nodes.length + instances.length > 0) for (const listener of this.#listeners) listener({ nodes, instances });
+    if (nodes.length + instances.length + holding.length === 0) return;
+    const change = { nodes, instances, holding: nodes.length > 0 ? [...this.#holding] : holding };
+    for (const listener of this.#listeners) listener(change);
   }
 
   #rebuild(name: string): NodeChange | undefined {

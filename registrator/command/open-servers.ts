@@ -20,8 +20,9 @@ import { Callers } from '../consul/access/callers.ts';
 import { guardRoutes } from '../consul/access/guard.ts';
 import { localChecks } from '../consul/agent/local-checks.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
+import { memberLister } from '../consul/catalog/access.ts';
+import { catalogRoutes } from '../consul/catalog/routes.ts';
 import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
-import { discoveryRoutes } from '../consul/discovery.ts';
 import { externalRoutes } from '../consul/external.ts';
 import { type OpenedKv, openKv } from '../consul/kv/open.ts';
 import { leaderCheck } from '../consul/quorum.ts';
@@ -129,13 +130,15 @@ export async function openServers(
   }
   if (sources !== undefined) {
     const found = new Hono().route('/', targets);
-    if (catalog !== undefined) found.route('/', discoveryRoutes(catalog, waits));
+    const discovery = catalog && nodes && { catalog, nodes, waits, callers };
+    const listMembers = discovery && memberLister(discovery);
+    if (discovery !== undefined) found.route('/', catalogRoutes(discovery));
     if (catalog !== undefined && store !== undefined) {
       found.route('/', externalRoutes({ client: store, catalog, layouts, callers }));
     }
     if (kv !== undefined) found.route('/', kv.routes);
     const hasLeader = leaderCheck(agent, store, layouts);
-    const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader, datacenter };
+    const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader, listMembers, datacenter };
     for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
   }
   const copied = async (flag: string): Promise<Catalog> => {

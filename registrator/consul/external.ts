@@ -12,12 +12,12 @@ import { messageOf } from '../../lib/host/log.ts';
 import { readJson } from '../api/body.ts';
 import { Refusal } from '../api/refusal.ts';
 import type { Catalog } from '../catalog/catalog.ts';
+import { nodeNameOf } from '../catalog/node.ts';
 import type { Service } from '../service.ts';
 import type { Layout } from '../write/layouts.ts';
 import { withPermittedLayouts } from '../write/permitted-layouts.ts';
 import type { Callers } from './access/callers.ts';
 import { serviceAccesses } from './access/service-keys.ts';
-import { nodeOf } from './catalog-views.ts';
 import { consulForm } from './definition/form.ts';
 import { plainFields } from './definition/schema.ts';
 import { consulJson, DATACENTER } from './views.ts';
@@ -67,7 +67,7 @@ export function externalRoutes({ client, catalog, layouts, callers }: ExternalPa
   const known = async (node: string, id: string | undefined): Promise<Service[]> => {
     catalog.start();
     await catalog.after(0, COPY_WAIT_MS);
-    const found = catalog.all().filter((one) => nodeOf(one) === node);
+    const found = catalog.all().filter((one) => nodeNameOf(one) === node);
     const wanted = found.filter((one) => id === undefined || one.id === id || one.id.startsWith(`${node}:${id}:`));
     return wanted.map((one) => ({ ...one, origin: originOf(node) }));
   };

@@ -4,7 +4,7 @@
  */
 import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../lib/go-template/pattern.ts';
 import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
-import { type Comparison, type Expression, FilterError, type Operator, parseFilter } from './filter-syntax.ts';
+import { type Comparison, type Expression, FilterError, parseFilter } from './filter-syntax.ts';
 
 /** The type of a field. */
 export type Field = 'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: Fields } | Fields;
@@ -14,61 +14,64 @@ export interface Fields {
   readonly [name: string]: Field;
 }
 
-/** Tests many values at once. */
-type Test = (values: readonly unknown[]) => readonly boolean[];
+export type Select = <T extends object>(entries: readonly T[]) => T[];
 
+type Test = (value: unknown) => boolean;
+
+/** Limit on the time of all calls to one compiled filter. The patterns of each call share a shorter limit. */
+export const FILTER_BUDGET_MS = 2_000;
 /** A key that the object does not have. */
 const MISSING = Symbol('missing');
 const INT_LIMIT = 2n ** 63n;
-/** What is left of the time that all patterns of one filter share. */
-interface Time {
-  leftMs: number;
+
+/** Setting a time limit is expensive, so a pattern is run on the strings of all entries in advance. */
+interface Pattern {
+  readonly source: string;
+  readonly steps: readonly Step[];
+  readonly results: Map<unknown, boolean>;
 }
 
 /**
  * Returns a function that selects the entries for which the expression is true. An empty expression selects all.
  * @throws FilterError
  */
-export function compileFilter(text: string, fields: Fields): <T extends object>(entries: readonly T[]) => T[] {
+export function compileFilter(text: string, fields: Fields): Select {
   if (text === '') return (entries) => [...entries];
-  const evaluate = compiled(parseFilter(text), fields, { leftMs: PATTERN_TIMEOUT_MS });
+  const patterns: Pattern[] = [];
+  const test = compileExpression(parseFilter(text), fields, patterns);
+  let spentMs = 0;
   return (entries) => {
-    const kept = evaluate(entries);
-    return entries.filter((_entry, at) => kept[at]);
+    if (spentMs > FILTER_BUDGET_MS) throw new FilterError(`the filter timed out after ${FILTER_BUDGET_MS} ms`);
+    const startMs = performance.now();
+    for (const pattern of patterns) runPattern(pattern, entries, startMs + PATTERN_TIMEOUT_MS);
+    const selected = entries.filter(test);
+    spentMs += performance.now() - startMs;
+    return selected;
   };
 }
 
-function compiled(expression: Expression, fields: Fields, time: Time): Test {
-  if (expression.kind === 'comparison') return compared(expression, fields, time);
+function compileExpression(expression: Expression, fields: Fields, patterns: Pattern[]): Test {
+  if (expression.kind === 'comparison') return compileComparison(expression, fields, patterns);
   if (expression.kind === 'not') {
-    const inner = compiled(expression.inner, fields, time);
-    return (entries) => inner(entries).map((one) => !one);
+    const inner = compileExpression(expression.inner, fields, patterns);
+    return (entry) => !inner(entry);
   }
-  const isAnd = expression.kind === 'and';
-  const left = compiled(expression.left, fields, time);
-  const right = compiled(expression.right, fields, time);
-  return (entries) => {
-    const [first, second] = [left(entries), right(entries)];
-    return first.map((one, at) => (isAnd ? one && second[at]! : one || second[at]!));
-  };
+  const left = compileExpression(expression.left, fields, patterns);
+  const right = compileExpression(expression.right, fields, patterns);
+  return expression.kind === 'and' ? (entry) => left(entry) && right(entry) : (entry) => left(entry) || right(entry);
 }
 
-function compared({ selector, operator, negated, value }: Comparison, fields: Fields, time: Time): Test {
+function compileComparison(comparison: Comparison, fields: Fields, patterns: Pattern[]): Test {
+  const { selector, operator, negated } = comparison;
   const steps = stepsTo(selector, fields);
-  const name = selector.join('.');
-  const test = tested(steps.at(-1)!.field, operator, value, { name, time });
+  const test = compileOperator(comparison, steps, patterns);
   if (test === undefined) {
     const shown = !negated ? operator : operator === 'Is Empty' ? 'Is Not Empty' : `Not ${operator}`;
-    throw new FilterError(`Invalid match operator "${shown}" for selector "${name}"`);
+    throw new FilterError(`Invalid match operator "${shown}" for selector "${selector.join('.')}"`);
   }
-  return (entries) => {
-    const found = entries.map((entry) => valuesAt(entry, steps));
-    const results = test(found.flat().filter((one) => one !== MISSING)).values();
-    // Of a list, one object is enough. A missing key has no value that could be equal.
-    return found.map((values) =>
-      values.map((one) => (one === MISSING ? negated : results.next().value !== negated)).includes(true),
-    );
-  };
+  // A missing key has no value that could be equal.
+  const holds: Test = (value) => (value === MISSING ? negated : test(value) !== negated);
+  return (entry) => someValue(entry, steps, 0, holds);
 }
 
 interface Step {
@@ -110,58 +113,62 @@ function emptyOf(field: Field): unknown {
   return { text: '', int: 0, bool: false, texts: [] }[field];
 }
 
-/** Returns all values at the end of the steps: one, unless they lead through a list. */
-function valuesAt(entry: unknown, steps: readonly Step[]): unknown[] {
-  let found: unknown[] = [entry];
-  for (const { name, absent } of steps) {
-    found = found.flat().map((one) => {
-      if (one === MISSING) return MISSING;
-      return Object.hasOwn(one as object, name) ? ((one as Record<string, unknown>)[name] ?? absent) : absent;
-    });
-  }
-  return found;
+/** Whether `test` holds for a value at the end of the steps. There are several if the steps lead through a list. */
+function someValue(value: unknown, steps: readonly Step[], depth: number, test: Test): boolean {
+  if (depth === steps.length || value === MISSING) return test(value);
+  if (Array.isArray(value)) return value.some((item) => someValue(item, steps, depth, test));
+  const { name, absent } = steps[depth]!;
+  const fields = value as Record<string, unknown>;
+  return someValue(Object.hasOwn(fields, name) ? (fields[name] ?? absent) : absent, steps, depth + 1, test);
 }
 
 /** Returns undefined if the operator does not work for the type of the field. */
-function tested(field: Field, operator: Operator, value: string, of: { name: string; time: Time }): Test | undefined {
-  const each =
-    (test: (one: never) => boolean): Test =>
-    (values) =>
-      (values as never[]).map(test);
+function compileOperator(comparison: Comparison, steps: readonly Step[], patterns: Pattern[]): Test | undefined {
+  const { selector, operator, value } = comparison;
+  const { field } = steps.at(-1)!;
   const isContainer = field === 'texts' || isMap(field);
   switch (operator) {
     case 'Is Empty':
-      return isContainer || isList(field) ? each((one) => Object.keys(one).length === 0) : undefined;
-    case 'Matches':
-      return field === 'text' ? matching(value, of.time) : undefined;
+      return isContainer || isList(field) ? (found) => Object.keys(found as object).length === 0 : undefined;
+    case 'Matches': {
+      if (field !== 'text') return undefined;
+      // An invalid pattern is an error even if there is nothing to match.
+      matchAll(value, [], PATTERN_TIMEOUT_MS);
+      const results = new Map<unknown, boolean>();
+      patterns.push({ source: value, steps, results });
+      return (found) => results.get(found) === true;
+    }
     case 'In':
-      if (isMap(field)) return each((one) => Object.hasOwn(one, value));
-      return field === 'text' || isContainer ? each((one: string | string[]) => one.includes(value)) : undefined;
+      if (isMap(field)) return (found) => Object.hasOwn(found as object, value);
+      return field === 'text' || isContainer ? (found) => (found as string | string[]).includes(value) : undefined;
     case 'Equal': {
       if (field !== 'text' && field !== 'int' && field !== 'bool') return undefined;
-      const wanted = field === 'text' ? value : coerced(value, field, of.name);
-      return each((one) => one === wanted);
+      const wanted = field === 'text' ? value : coerced(value, field, selector.join('.'));
+      return (found) => found === wanted;
     }
   }
 }
 
-/** Runs the pattern on all texts at once. */
-function matching(pattern: string, time: Time): Test {
-  const test = (texts: readonly string[]): readonly boolean[] => {
-    const startMs = performance.now();
-    try {
-      return testPattern(pattern, texts, Math.max(1, Math.ceil(time.leftMs)));
-    } catch (error) {
-      if (!(error instanceof PatternError)) throw error;
-      const quoted = JSON.stringify(pattern);
-      throw new FilterError(`Failed to compile regular expression ${quoted}: error parsing regexp: ${error.message}`);
-    } finally {
-      time.leftMs -= performance.now() - startMs;
-    }
+function runPattern({ source, steps, results }: Pattern, entries: readonly object[], deadlineMs: number): void {
+  const unseen = new Set<string>();
+  const collect: Test = (value) => {
+    if (typeof value === 'string' && !results.has(value)) unseen.add(value);
+    return false;
   };
-  // An invalid pattern is an error also if there is nothing to match.
-  test([]);
-  return (values) => test(values as readonly string[]);
+  for (const entry of entries) someValue(entry, steps, 0, collect);
+  const texts = [...unseen];
+  const matches = matchAll(source, texts, Math.max(1, Math.ceil(deadlineMs - performance.now())));
+  for (const [at, text] of texts.entries()) results.set(text, matches[at]!);
+}
+
+function matchAll(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
+  try {
+    return testPattern(pattern, texts, timeoutMs);
+  } catch (error) {
+    if (!(error instanceof PatternError)) throw error;
+    const quoted = JSON.stringify(pattern);
+    throw new FilterError(`Failed to compile regular expression ${quoted}: error parsing regexp: ${error.message}`);
+  }
 }
 
 function coerced(value: string, type: 'int' | 'bool', selector: string): number | boolean {

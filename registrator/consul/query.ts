@@ -4,7 +4,7 @@ import { parseGoDuration } from '../../lib/flags/duration.ts';
 import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { Refusal } from '../api/refusal.ts';
 import { datacenterOf } from './datacenter.ts';
-import { compileFilter, type Fields } from './filter.ts';
+import { compileFilter, type Fields, type Select } from './filter.ts';
 import { FilterError } from './filter-syntax.ts';
 
 /** How long a blocking query waits by default, and at most. */
@@ -22,7 +22,8 @@ export interface Blocking {
 
 /** @throws Refusal */
 export function readBlocking({ req }: Context): Blocking {
-  const { index = '', wait = '' } = req.query();
+  const index = req.query('index') ?? '';
+  const wait = req.query('wait') ?? '';
   const waitMs = wait === '' ? WAIT_DEFAULT_MS : parseGoDuration(wait.replace(/^[+-]/, ''));
   if (waitMs === undefined) throw new Refusal(400, 'Invalid wait time');
   if (!/^\d*$/.test(index) || BigInt(index) >= INDEX_LIMIT) throw new Refusal(400, 'Invalid index');
@@ -56,8 +57,14 @@ export function readFlag({ req }: Context, name: string): boolean {
   return flag;
 }
 
+/** Reads `?node-meta=KEY:VALUE`. As in Consul, the last value for a key counts, and a missing one is empty. */
+export function readNodeMeta({ req }: Context): [key: string, value: string][] {
+  const pairs = (req.queries('node-meta') ?? []).map((pair) => pair.split(':'));
+  return [...new Map(pairs.map(([key = '', ...value]) => [key, value.join(':')]))];
+}
+
 /** Returns a function that selects the entries for which `?filter=` is true. */
-export function readFilter({ req }: Context, fields: Fields): <T extends object>(entries: readonly T[]) => T[] {
+export function readFilter({ req }: Context, fields: Fields): Select {
   const select = withRefusal(() => compileFilter(req.query('filter') ?? '', fields));
   return (entries) => withRefusal(() => select(entries));
 }

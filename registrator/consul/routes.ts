@@ -24,10 +24,10 @@ const CHANGES = [
 export function consulRoutes(
   agent: RunningAgent,
   sources: ApiSources,
-  { waits, hasLeader }: Pick<AgentParts, 'waits' | 'hasLeader'>,
+  shared: Pick<AgentParts, 'waits' | 'hasLeader' | 'listMembers'>,
 ): Hono {
   const app = new Hono().basePath('/v1');
-  const parts = { agent, ...sources, services: new LocalServices(agent, sources), waits, hasLeader };
+  const parts = { agent, ...sources, services: new LocalServices(agent, sources), ...shared };
   app.onError((error, context) => {
     if (error instanceof Refusal) return context.text(error.message, error.status);
     throw error;

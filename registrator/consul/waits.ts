@@ -1,12 +1,16 @@
 /** Counts the blocking queries of an agent, so that they never use up the connections that registrations need. */
 import type { ServerResponse } from 'node:http';
 import type { Context } from 'hono';
+import { onAbort } from '../../lib/host/wait.ts';
+import { Pacer } from '../api/pacer.ts';
 import { Refusal } from '../api/refusal.ts';
 
 /** Limit on the queries that wait for a change at the same time: more than the programs of a host need. */
 export const WAITING_MAX = 5_000;
 
 export class Waits {
+  /** Shared by all reads of the agent. */
+  readonly pacer = new Pacer();
   #count = 0;
 
   /** Runs `wait`. Rejects with a {@link Refusal} if too many others wait. */
@@ -26,11 +30,24 @@ export class Waits {
   }
 }
 
+/** Undefined for a request that did not come from a socket. */
+const outgoingOf = ({ env }: Context): ServerResponse | undefined => env?.outgoing;
+
+export function isClientGone(context: Context): boolean {
+  return outgoingOf(context)?.destroyed ?? context.req.raw.signal.aborted;
+}
+
+/** Also calls `listener` after the response has been sent. */
+export function onClientGone(context: Context, listener: () => void): void {
+  const outgoing = outgoingOf(context);
+  if (outgoing === undefined) onAbort(context.req.raw.signal, listener);
+  else if (outgoing.destroyed) listener();
+  else outgoing.on('close', listener);
+}
+
 /** Fires when the client is gone. `context.req.raw` has such a signal, too, but costs more than most answers. */
-export function clientGone({ env, req }: Context): AbortSignal {
-  const { outgoing } = Object(env) as { outgoing?: ServerResponse };
-  if (outgoing === undefined) return req.raw.signal;
+export function clientGone(context: Context): AbortSignal {
   const gone = new AbortController();
-  outgoing.once('close', () => gone.abort());
+  onClientGone(context, () => gone.abort());
   return gone.signal;
 }

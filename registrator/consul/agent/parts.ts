@@ -5,6 +5,7 @@ import type { RunningAgent } from '../../agent.ts';
 import { Refusal } from '../../api/refusal.ts';
 import type { Registrations } from '../../api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
+import type { ListMembers } from '../catalog/access.ts';
 import type { Fields } from '../filter.ts';
 import { readFilter } from '../query.ts';
 import type { Waits } from '../waits.ts';
@@ -20,6 +21,7 @@ export interface AgentParts {
   readonly hostChecks: HostChecks;
   readonly waits: Waits;
   readonly hasLeader: () => Promise<boolean>;
+  readonly listMembers?: ListMembers | undefined;
 }
 
 /** Like Consul, the agent tries to update the catalog before it answers, but accepts a change during an outage. */

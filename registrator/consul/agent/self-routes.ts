@@ -1,24 +1,37 @@
-/** Who this agent is: its node, its leader, and the maintenance of the node. */
-
+/** The agent's own node, the other members, and the leader. */
 import { Hono } from 'hono';
+import { ROSTER_VERSION } from '../../../core/util/roster-version.ts';
 import { defaultReason } from '../../../model/services/consul-view.ts';
-import type { Registrations } from '../../api/registrations.ts';
-import { consulJson, DATACENTER, nodeId } from '../views.ts';
+import type { RunningAgent } from '../../agent.ts';
+import type { CatalogNode } from '../../catalog/node.ts';
+import { SERVER_PORT, sortBy } from '../catalog/entries.ts';
+import { datacenterOf } from '../datacenter.ts';
+import { refuseOtherDatacenter } from '../query.ts';
+import { consulJson, nodeId } from '../views.ts';
 import { type AgentParts, readReason, readSwitch } from './parts.ts';
 
 /** Clients compare this with the releases that introduced a feature. */
 const CONSUL_VERSION = '1.20.0';
-/** Port of Consul's servers. Clients only show it. */
-const SERVER_PORT = 8300;
+const SERF_STATUS = { alive: 1, failed: 4 } as const;
 
-export function selfRoutes({ hasLeader, registrations, hostChecks }: AgentParts): Hono {
+type Member = Pick<CatalogNode, 'name' | 'address' | 'isServer' | 'isAlive'>;
+
+export function selfRoutes({ agent, hasLeader, listMembers, hostChecks }: AgentParts): Hono {
   const app = new Hono();
+  app.use('/status/*', (context, next) => {
+    refuseOtherDatacenter(context);
+    return next();
+  });
   app.get('/status/leader', async (context) =>
     consulJson(context, (await hasLeader()) ? `127.0.0.1:${SERVER_PORT}` : ''),
   );
   app.get('/status/peers', (context) => consulJson(context, [`127.0.0.1:${SERVER_PORT}`]));
-  app.get('/agent/self', (context) => consulJson(context, self(registrations)));
-  app.get('/agent/members', (context) => consulJson(context, [member(registrations)]));
+  app.get('/agent/self', (context) => consulJson(context, selfView(agent, datacenterOf(context))));
+  app.get('/agent/members', async (context) => {
+    const members: readonly Member[] = (await listMembers?.(context)) ?? [ownMember(agent)];
+    const views = sortBy(members, ({ name }) => name).map((member) => memberView(member, datacenterOf(context)));
+    return consulJson(context, views);
+  });
   app.put('/agent/maintenance', async (context) => {
     await hostChecks.maintain(readSwitch(context), readReason(context) || defaultReason('node'));
     return context.body(null);
@@ -26,43 +39,53 @@ export function selfRoutes({ hasLeader, registrations, hostChecks }: AgentParts)
   return app;
 }
 
-function self(registrations: Registrations): object {
-  const { hostname } = registrations;
+function ownMember({ node: { name, details } }: RunningAgent): Member {
+  return { name, address: details.address ?? '127.0.0.1', isServer: details.isServer ?? false, isAlive: true };
+}
+
+function selfView(agent: RunningAgent, datacenter: string): object {
+  const member = ownMember(agent);
   return {
     Config: {
-      Datacenter: DATACENTER,
-      PrimaryDatacenter: DATACENTER,
-      NodeName: hostname,
-      NodeID: nodeId(hostname),
+      Datacenter: datacenter,
+      PrimaryDatacenter: datacenter,
+      NodeName: member.name,
+      NodeID: nodeId(member.name),
       Revision: '',
-      Server: false,
+      Server: member.isServer,
       Version: CONSUL_VERSION,
     },
-    Member: member(registrations),
-    Meta: {},
+    Member: memberView(member, datacenter),
+    Meta: agent.node.details.meta,
     Coord: null,
     DebugConfig: {},
-    Stats: {},
+    // `consul info` prints these.
+    Stats: {
+      agent: { services: String(agent.services().size) },
+      build: { prerelease: '', revision: '', version: CONSUL_VERSION },
+      consul: { server: String(member.isServer) },
+      roster: { version: ROSTER_VERSION },
+    },
   };
 }
 
-function member({ hostname, address }: Registrations): object {
+function memberView({ name, address, isServer, isAlive }: Member, datacenter: string): object {
   return {
-    Name: hostname,
-    Addr: address ?? '127.0.0.1',
+    Name: name,
+    Addr: address,
     Port: 8301,
     Tags: {
       acls: '0',
       build: `${CONSUL_VERSION}:`,
-      dc: DATACENTER,
-      id: nodeId(hostname),
-      role: 'node',
+      dc: datacenter,
+      id: nodeId(name),
+      ...(isServer ? { port: String(SERVER_PORT), role: 'consul' } : { role: 'node' }),
       segment: '',
       vsn: '2',
       vsn_max: '3',
       vsn_min: '2',
     },
-    Status: 1,
+    Status: isAlive ? SERF_STATUS.alive : SERF_STATUS.failed,
     ProtocolMin: 1,
     ProtocolMax: 5,
     ProtocolCur: 2,

@@ -2,15 +2,18 @@
 
 import { Hono } from 'hono';
 import { Client } from '../../../client/index.ts';
+import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import type { ListenAddress } from '../../../lib/http/address.ts';
 import { type AgentOptions, startAgent } from '../../../registrator/agent.ts';
 import { serveApi } from '../../../registrator/api/serve.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
+import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
 import { Callers } from '../../../registrator/consul/access/callers.ts';
 import { guardRoutes } from '../../../registrator/consul/access/guard.ts';
 import { localChecks } from '../../../registrator/consul/agent/local-checks.ts';
 import { apiSources } from '../../../registrator/consul/agent/sources.ts';
-import { discoveryRoutes } from '../../../registrator/consul/discovery.ts';
+import { memberLister } from '../../../registrator/consul/catalog/access.ts';
+import { catalogRoutes } from '../../../registrator/consul/catalog/routes.ts';
 import { externalRoutes } from '../../../registrator/consul/external.ts';
 import { openKv } from '../../../registrator/consul/kv/open.ts';
 import { leaderCheck } from '../../../registrator/consul/quorum.ts';
@@ -50,6 +53,8 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const client = new Client({ endpoints, ...(user && { user, password: password! }) });
   const log = recordingLog();
   const sources = apiSources(stateDir, allowCommands);
+  const node = rest.hostname ?? 'h1';
+  const reporter = discovery ? new NodeReporter(client, { node, role: 'agent', identity: '', log }) : undefined;
   const agent = await startAgent(
     {
       hostname: 'h1',
@@ -59,10 +64,11 @@ export async function startApiAgent(options: ApiAgentOptions) {
       stateDir,
       api: sources,
     },
-    { client, log },
+    { client, log, reporter },
   );
   const catalog = discovery ? new Catalog(client, '/catalog/', log) : undefined;
-  const node = rest.hostname ?? 'h1';
+  const nodes = catalog && new NodeDirectory(catalog, { client, local: agent.node, log });
+  if (reporter !== undefined) agent.node.reportTo(reporter);
   const connect = (credentials: object) => new Client({ endpoints, ...credentials });
   const callers = new Callers(client, { connect, requireToken: false });
   callers.start();
@@ -73,12 +79,14 @@ export async function startApiAgent(options: ApiAgentOptions) {
       ? undefined
       : openKv(client, { prefix, node, anyoneWrites, callers, log, waits, checks: localChecks(sources) });
   const more = new Hono();
-  if (catalog !== undefined) more.route('/', discoveryRoutes(catalog, waits));
+  const parts = catalog && nodes && { catalog, nodes, waits, callers };
+  const listMembers = parts && memberLister(parts);
+  if (parts !== undefined) more.route('/', catalogRoutes(parts));
   if (catalog !== undefined) more.route('/', externalRoutes({ client, catalog, layouts, callers }));
   if (kv !== undefined) more.route('/', kv.routes);
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   const hasLeader = leaderCheck(agent, client, layouts);
-  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader });
+  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader, listMembers });
   const url = `http://127.0.0.1:${http.port}`;
   return {
     agent,
@@ -93,6 +101,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
     async stop(policy: Parameters<typeof agent.close>[0] = { kind: 'release' }) {
       await http.close();
       await catalog?.close();
+      await nodes?.close();
       await kv?.close();
       callers.close();
       await agent.close(policy);

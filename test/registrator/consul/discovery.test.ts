@@ -1,7 +1,9 @@
-import { Hono } from 'hono';
+import type { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../registrator/catalog/catalog.ts';
-import { discoveryRoutes } from '../../../registrator/consul/discovery.ts';
+import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
+import { catalogRoutes } from '../../../registrator/consul/catalog/routes.ts';
+import { Waits } from '../../../registrator/consul/waits.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 
 describe("the discovery part of Consul's API", () => {
@@ -15,7 +17,8 @@ describe("the discovery part of Consul's API", () => {
       json('shop', 'b', { ip: '10.0.0.8', tags: ['v1'], state: 'failing', addresses: { lan: '[fd00::1]:81' } }),
       json('db', 'a'),
     ]));
-    app = new Hono().route('/', discoveryRoutes(catalog));
+    const callers = { checkLocal: async () => {} };
+    app = catalogRoutes({ catalog, nodes: new NodeDirectory(catalog), waits: new Waits(), callers });
   });
   afterEach(() => catalog.close());
 

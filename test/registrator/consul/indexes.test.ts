@@ -1,22 +1,26 @@
 import { expect, it } from 'vitest';
-import type { Catalog, CatalogListener, Listed } from '../../../registrator/catalog/catalog.ts';
-import { Indexes } from '../../../registrator/consul/indexes.ts';
+import { DRIFT_MAX, Indexes } from '../../../registrator/consul/catalog/indexes.ts';
+
+const WEB = 'service/web';
 
 it('wakes readers after the store was restored from a backup with lower revisions', async () => {
-  let change = (_before: Listed | undefined, _after: Listed | undefined, _revision: number) => {};
-  const onChange = (listener: CatalogListener): void => {
-    change = (before, after, revision) => listener({ lists: [], changes: [[before, after]] }, revision);
-  };
-  const indexes = new Indexes({ onChange, firstRevision: 5, named: () => [] } as Partial<Catalog> as Catalog);
-  const [old, restored] = [{ name: 'web', port: 80 } as Listed, { name: 'web', port: 81 } as Listed];
-  change(undefined, old, 3);
-  expect(indexes.of('service/web')).toBe(6);
-  change(old, old, 900);
-  expect(indexes.of('service/web')).toBe(900);
-  const waiting = indexes.after('service/web', 900, 600_000, new AbortController().signal);
-  change(old, restored, 20);
+  const indexes = new Indexes(5, () => true);
+  indexes.advance([WEB], 3);
+  expect(indexes.of(WEB)).toBe(6);
+  indexes.advance([WEB], 900);
+  const waiting = indexes.wait(WEB, 900, 600_000, () => {});
+  indexes.advance([WEB], 20);
   await waiting;
-  expect(indexes.of('service/web')).toBe(901);
-  change(restored, undefined, 21);
-  expect(indexes.of('service/web')).toBe(902);
+  expect(indexes.of(WEB)).toBe(901);
 });
+
+it("exceeds another agent's index with the next change, unless that index is implausible", () => {
+  const indexes = new Indexes(5, () => true);
+  indexes.witness(9, 5);
+  indexes.witness(6 + DRIFT_MAX, 5);
+  expect(indexes.of(WEB)).toBe(5);
+  indexes.advance([WEB], 6);
+  expect(indexes.of(WEB)).toBe(10);
+});
+
+it('ends a canceled wait', () => new Indexes(5, () => true).wait(WEB, 5, 600_000, setImmediate));
