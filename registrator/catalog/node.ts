@@ -6,10 +6,6 @@ import type { Instance } from '../../model/services/instance.ts';
 import type { Listed } from './catalog.ts';
 import type { RecordedAgent } from './node-records.ts';
 
-/** Consul lists its servers as instances of this service. */
-export const SERVER_SERVICE = 'consul';
-export const SERVER_PORT = 8300;
-
 export interface NodeIdentity extends Pick<NodeDetails, 'id' | 'meta' | 'taggedAddresses'> {
   readonly name: string;
   /** An IP address or a host name. */

@@ -1,9 +1,10 @@
 /** The nodes in the forms that DNS queries need, computed once per change. */
 import { isIP } from 'node:net';
-import { worstStatus } from '../../model/services/check-result.ts';
+import { isUsable } from '../../model/services/catalog.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import { type CatalogNode, SERVER_PORT, SERVER_SERVICE } from '../catalog/node.ts';
+import type { CatalogNode } from '../catalog/node.ts';
 import type { NodeDirectory } from '../catalog/nodes.ts';
+import { listServerInstances } from '../consul/catalog/entries.ts';
 import { addressHex } from './address-hex.ts';
 
 export class NodeIndex {
@@ -28,30 +29,14 @@ export class NodeIndex {
 
   /** The healthy instances of the service `consul`. */
   get servers(): readonly Instance[] {
-    this.#servers ??= this.#withIp().filter(isHealthyServer).map(toServerInstance);
+    this.#servers ??= this.#withIp()
+      .filter(({ isAlive, isHeld }) => isAlive || isHeld)
+      .flatMap(listServerInstances)
+      .filter(isUsable);
     return this.#servers;
   }
 
   #withIp(): CatalogNode[] {
     return this.#directory?.all().filter(({ address }) => isIP(address) !== 0) ?? [];
   }
-}
-
-function isHealthyServer({ isServer, isAlive, isHeld, checks }: CatalogNode): boolean {
-  return isServer && (isAlive || isHeld) && worstStatus(checks) !== 'critical';
-}
-
-function toServerInstance({ name, address }: CatalogNode): Instance {
-  return {
-    name: SERVER_SERVICE,
-    id: name,
-    ip: address,
-    port: SERVER_PORT,
-    protocol: 'tcp',
-    state: 'up',
-    weight: 1,
-    tags: [],
-    attrs: {},
-    addresses: {},
-  };
 }

@@ -61,7 +61,7 @@ export interface Endpoint {
   readonly txt: Buffer;
   readonly priority: number;
   readonly weight: number;
-  /** Of the instance's ID. */
+  /** Identifies the endpoint on every agent. */
   readonly hash: number;
 }
 
@@ -101,7 +101,7 @@ export class RecordCache {
       txt: encodeRecord({ type: 'TXT', data: texts(instance) }),
       priority,
       weight,
-      hash: crc32(Buffer.from(id)),
+      hash: crc32(Buffer.from(`${id} ${target}`)),
     };
   }
 }
