@@ -26,6 +26,13 @@ interface Settings {
   readonly seconds: number;
 }
 
+interface Figures {
+  readonly p50: number;
+  readonly p99: number;
+  /** Percent of one core, for all processes together. */
+  readonly cpu: number;
+}
+
 export async function benchConsul(args: string[]): Promise<void> {
   const { values } = parseArgs({
     args,
@@ -43,17 +50,21 @@ export async function benchConsul(args: string[]): Promise<void> {
     Number,
   ) as [number, number, number, number];
   console.log(`${readers} blocking queries of ${services} services, of which ${changes} change each second\n`);
+  const results: Figures[] = [];
   for (const start of [() => startConsul(values.consul, 2 * readers), startAgent]) {
     const side = await start();
     try {
-      await measure(side, { readers, services, changes, seconds });
+      results.push(await measure(side, { readers, services, changes, seconds }));
     } finally {
       await side.stop();
     }
   }
+  const [consul, roster] = results as [Figures, Figures];
+  const ratio = (name: keyof Figures): string => (roster[name] / consul[name]).toFixed(2);
+  console.log(`\nRoster / Consul: p50 ${ratio('p50')}, p99 ${ratio('p99')}, CPU ${ratio('cpu')} (agent and store)`);
 }
 
-async function measure(side: Side, { readers, services, changes, seconds }: Settings): Promise<void> {
+async function measure(side: Side, { readers, services, changes, seconds }: Settings): Promise<Figures> {
   const connections = new Agent({ keepAlive: true });
   const over = new AbortController();
   setMaxListeners(0, over.signal);
@@ -94,9 +105,11 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
   await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
   const tookSeconds = (performance.now() - startMs) / 1_000;
   const made = sentMs.length - changesBefore;
+  let cpu = 0;
   const used = await Promise.all(
     pids.map(async ([name, pid], i) => {
       const share = (((await cpuSecondsOf(pid)) - before[i]!) / tookSeconds) * 100;
+      cpu += share;
       const { residentBytes } = await memoryOf(pid);
       return `${name} ${share.toFixed(1)} % of a core, ${Math.round(residentBytes / 2 ** 20)} MiB`;
     }),
@@ -109,6 +122,7 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
   const seen = `${latencies.count} answers to ${made} changes`;
   console.log(`${side.name}: ${seen}, p50 ${p50} ms, p99 ${p99} ms, longest ${latencies.maxMs.toFixed(1)} ms`);
   console.log(`  ${used.join('; ')}`);
+  return { p50: latencies.percentile(0.5), p99: latencies.percentile(0.99), cpu };
 }
 
 interface Answer {

@@ -25,6 +25,15 @@ export function faultReporter(log: Logger): OnFault {
   };
 }
 
+/** An unchanged service keeps its identity, so a change of one does not serialize all the others. */
+const pairs = new WeakMap<Service, Map<Layout, Pair | undefined>>();
+
+function pairOf(service: Service, layout: Layout): Pair | undefined {
+  const known = pairs.get(service) ?? new Map<Layout, Pair | undefined>();
+  if (!known.has(layout)) pairs.set(service, known.set(layout, layout.pair(service)));
+  return known.get(layout);
+}
+
 /**
  * Returns the entries by key. Only the key in the first layout is used to report changes of a service. If two services
  * have one key, the first service gets it.
@@ -39,7 +48,7 @@ export function entriesOf(
     for (const [at, layout] of layouts.entries()) {
       let pair: Pair | undefined;
       try {
-        pair = layout.pair(service);
+        pair = pairOf(service, layout);
       } catch (error) {
         if (!(error instanceof LayoutError)) throw error;
         onFault(service, error.message);

@@ -173,12 +173,14 @@ export class Reconciler {
   }
 
   /** Like {@link written}, but resolves with false after `timeoutMs`. */
-  async flush(timeoutMs: number): Promise<boolean> {
-    const limit = new AbortController();
-    const done = this.written().then(() => true);
-    const result = await Promise.race([done, sleep(timeoutMs, limit.signal).then(() => false)]);
-    limit.abort();
-    return result;
+  flush(timeoutMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, timeoutMs, false);
+      void this.written().then(() => {
+        clearTimeout(timer);
+        resolve(true);
+      });
+    });
   }
 
   /** Never rejects. */
@@ -249,16 +251,23 @@ export class Reconciler {
 
   /** Waits for a change and then for further ones that are written with it, or for the time of the next comparison. */
   async #nextWake(): Promise<void> {
-    const { signal } = this.#stopping;
-    if (!this.#dirty && !signal.aborted) {
-      const idle = new AbortController();
-      this.#wake = () => idle.abort();
-      await sleep(this.#options.verifyMs, idle.signal);
-      this.#wake = undefined;
-      if (!this.#dirty) this.#verifyDue = true;
-    }
-    if (this.#dirty) await sleep(this.#options.coalesceMs, signal);
+    await this.#waitUntil(() => this.#dirty, this.#options.verifyMs);
+    // A caller that waits for the write is not delayed. Changes that arrive during the write still form one batch.
+    if (this.#dirty) await this.#waitUntil(() => this.#waiting.length > 0, this.#options.coalesceMs);
+    else this.#verifyDue = true;
     this.#dirty = false;
+  }
+
+  #waitUntil(isDue: () => boolean, timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, timeoutMs);
+      this.#wake = () => {
+        if (!isDue() && !this.#stopping.signal.aborted) return;
+        clearTimeout(timer);
+        resolve();
+      };
+      this.#wake();
+    });
   }
 
   async #pass(isVerifying: boolean): Promise<void> {
