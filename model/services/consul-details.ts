@@ -13,6 +13,8 @@ export interface ConsulDetails {
   readonly hostname?: string | undefined;
   /** The agent cannot resolve `hostname`. The instance stays `starting`, so only outputs that return the name use it. */
   readonly isUnresolved?: true | undefined;
+  /** An external instance without an address of its own, which moves with its node. */
+  readonly usesNodeAddress?: true | undefined;
   /** Unlike `attrs`, with keys in their original case. */
   readonly meta: Readonly<Record<string, string>>;
   /** The weight while a check is warning. */
@@ -36,6 +38,7 @@ export function readConsulDetails(value: unknown): ConsulDetails | undefined {
     formerId,
     hostname,
     isUnresolved: value.isUnresolved === true || undefined,
+    usesNodeAddress: value.usesNodeAddress === true || undefined,
     meta: meta as ConsulDetails['meta'],
     warningWeight,
     enableTagOverride: value.enableTagOverride === true || undefined,

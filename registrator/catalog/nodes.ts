@@ -203,7 +203,7 @@ export class NodeDirectory {
 
   #rebuild(name: string): NodeChange | undefined {
     const before = this.#nodes.get(name);
-    const facts = this.#gatherFacts(name);
+    const facts = this.gatherFacts(name);
     if (!facts.agent && !facts.external && facts.instances.length === 0) {
       this.#nodes.delete(name);
       this.#spellings.delete(name.toLowerCase(), name);
@@ -219,7 +219,7 @@ export class NodeDirectory {
     return { before, after, isHealthOnly };
   }
 
-  #gatherFacts(name: string): NodeFacts {
+  gatherFacts(name: string): NodeFacts {
     const { local } = this.#sources;
     return {
       agent: name === local?.name ? { details: local.details, isAlive: true } : this.#records.findAgent(name),

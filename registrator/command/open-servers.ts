@@ -23,7 +23,7 @@ import type { ApiSources } from '../consul/agent/sources.ts';
 import { memberLister } from '../consul/catalog/access.ts';
 import { catalogRoutes } from '../consul/catalog/routes.ts';
 import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
-import { externalRoutes } from '../consul/external.ts';
+import { externalRoutes } from '../consul/external/routes.ts';
 import { type OpenedKv, openKv } from '../consul/kv/open.ts';
 import { leaderCheck } from '../consul/quorum.ts';
 import { Waits } from '../consul/waits.ts';
@@ -133,8 +133,8 @@ export async function openServers(
     const discovery = catalog && nodes && { catalog, nodes, waits, callers };
     const listMembers = discovery && memberLister(discovery);
     if (discovery !== undefined) found.route('/', catalogRoutes(discovery));
-    if (catalog !== undefined && store !== undefined) {
-      found.route('/', externalRoutes({ client: store, catalog, layouts, callers }));
+    if (discovery !== undefined && store !== undefined) {
+      found.route('/', externalRoutes({ ...discovery, client: store, layouts, log }));
     }
     if (kv !== undefined) found.route('/', kv.routes);
     const hasLeader = leaderCheck(agent, store, layouts);

@@ -14,7 +14,7 @@ import { localChecks } from '../../../registrator/consul/agent/local-checks.ts';
 import { apiSources } from '../../../registrator/consul/agent/sources.ts';
 import { memberLister } from '../../../registrator/consul/catalog/access.ts';
 import { catalogRoutes } from '../../../registrator/consul/catalog/routes.ts';
-import { externalRoutes } from '../../../registrator/consul/external.ts';
+import { externalRoutes } from '../../../registrator/consul/external/routes.ts';
 import { openKv } from '../../../registrator/consul/kv/open.ts';
 import { leaderCheck } from '../../../registrator/consul/quorum.ts';
 import { Waits } from '../../../registrator/consul/waits.ts';
@@ -82,7 +82,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const parts = catalog && nodes && { catalog, nodes, waits, callers };
   const listMembers = parts && memberLister(parts);
   if (parts !== undefined) more.route('/', catalogRoutes(parts));
-  if (catalog !== undefined) more.route('/', externalRoutes({ client, catalog, layouts, callers }));
+  if (parts !== undefined) more.route('/', externalRoutes({ ...parts, client, layouts, log }));
   if (kv !== undefined) more.route('/', kv.routes);
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   const hasLeader = leaderCheck(agent, client, layouts);

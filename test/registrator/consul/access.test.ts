@@ -157,6 +157,14 @@ describe('services', () => {
     expect(await status('ann:pw', ['PUT', '/v1/catalog/register', replacement])).toBe(403);
   });
 
+  it('cannot read a service through another spelling of its name', async () => {
+    const secret = { Node: 'ext3', Address: '10.0.0.52', Service: { ID: 'secret', Service: 'WEB' } };
+    expect(await status('root:pw', ['PUT', '/v1/catalog/register', secret])).toBe(200);
+    expect((await ask('root:pw', ['GET', '/v1/health/service/web'])).text).toContain('secret');
+    const { status: code, text } = await ask('ann:pw', ['GET', '/v1/health/service/web']);
+    expect([code, text.includes('secret')]).toEqual([200, false]);
+  });
+
   it('keep the last decision while the store is unreachable', async () => {
     const relay = await startRelay(store.endpoint);
     const cutOff = await start(relay.endpoint, 'h2');

@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import { EXTERNAL_CHECKS_MAX } from '../../../registrator/consul/external/draft.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { contents, type RunningStore, startStore } from '../store.ts';
@@ -24,7 +25,8 @@ beforeEach(async () => {
 afterEach(() => agent.stop());
 
 const put = (path: string, body: object) => agent.ask('PUT', `/v1/${path}`, body);
-const find = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/health/service/${path}`)).text);
+const get = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/${path}`)).text);
+const find = (path: string) => get(`health/service/${path}`);
 const addresses = async () => (await contents(client, '/services/')).pairs;
 const DONE = { status: 200, text: 'true\n' };
 
@@ -53,6 +55,62 @@ it('keeps external services without an agent until they are deregistered', async
   expect(await find('mail')).toEqual([]);
   expect(await addresses()).toEqual({});
   expect(await put('catalog/deregister', { Node: 'ext1' })).toEqual(DONE);
+});
+
+it('returns an external node, its service and its checks as they were registered', async () => {
+  const node = { Node: 'Ext2', Address: 'db.invalid', NodeMeta: { Rack: 'a:1' } };
+  const Service = {
+    ID: 'pg/1',
+    Service: 'Pg',
+    Port: 5432,
+    Meta: { apiVersion: '2' },
+    Weights: { Passing: 5, Warning: 2 },
+  };
+  const lag = { CheckID: 'lag', ServiceID: 'pg/1', Status: 'warning', Definition: { TCP: 'db.invalid:5432' } };
+  expect(await put('catalog/register', node)).toEqual(DONE);
+  expect(await get('catalog/nodes?node-meta=Rack:a:1')).toMatchObject([{ Node: 'Ext2', Address: 'db.invalid' }]);
+  expect(await put('catalog/register', { Node: 'ext2', SkipNodeUpdate: true, Service, Check: lag })).toEqual(DONE);
+  expect(await find('pg')).toMatchObject([
+    { Node: { Meta: node.NodeMeta }, Service: { ...Service, Address: 'db.invalid' }, Checks: [lag] },
+  ]);
+  expect(await find('pg?passing')).toEqual([]);
+  expect(await get('agent/members')).toHaveLength(1);
+
+  expect(await put('catalog/register', { ...node, Address: '10.0.0.60', Check: { Name: 'ping' } })).toEqual(DONE);
+  expect(await get('health/node/ext2')).toMatchObject([lag, { CheckID: 'ping', Status: 'critical' }]);
+  expect(await addresses()).toEqual({});
+  await put('catalog/deregister', { Node: 'Ext2', CheckID: 'ping' });
+  expect(Object.values(await addresses())).toEqual(['10.0.0.60:5432']);
+  await put('catalog/deregister', { Node: 'Ext2', ServiceID: 'pg/1' });
+  expect(await get('catalog/node-services/Ext2')).toMatchObject({ Node: { Node: 'Ext2' }, Services: [] });
+  await put('catalog/deregister', { Node: 'Ext2' });
+  expect(await get('catalog/node/Ext2')).toBeNull();
+});
+
+it('updates and removes an external service of 0.2.0, and loses no concurrent check', async () => {
+  const record = { ip: '10.0.0.61', port: 25, state: 'failing', origin: 'catalog:old' };
+  await client.put('/catalog/smtp/old:smtp1:25', JSON.stringify(record));
+  const report = (Name: string) =>
+    put('catalog/register', {
+      Node: 'old',
+      Address: record.ip,
+      Check: { Name, ServiceID: 'smtp1', Status: 'passing' },
+    });
+  await Promise.all(['a', 'b', 'c'].map(report));
+  expect(await find('smtp?passing')).toMatchObject([{ Service: { ID: 'smtp1' }, Checks: [{}, {}, {}] }]);
+  await put('catalog/deregister', { Node: 'old' });
+  expect(await find('smtp')).toEqual([]);
+});
+
+it.each([
+  [{ Service: { Service: 'a', Check: { TTL: '5s' } } }, 400],
+  [{ Address: 'fe80::1%eth0' }, 400],
+  [{ Checks: Array.from({ length: EXTERNAL_CHECKS_MAX + 1 }, (_, i) => ({ Name: `c${i}` })) }, 400],
+  [{ Check: { Name: 'a', ServiceID: 'none' } }, 500],
+  [{ Node: 'H1' }, 409],
+])('stores nothing of invalid registration %#', async (fields, status) => {
+  expect(await put('catalog/register', { Node: 'bad', Address: '10.0.0.62', ...fields })).toMatchObject({ status });
+  expect(await get('catalog/nodes')).toMatchObject([{ Node: 'h1', Address: '10.0.0.7' }]);
 });
 
 it('leaves services to the agents that watch them', async () => {
