@@ -28,6 +28,7 @@ export interface Operation {
 
 /** What the store has at one revision. */
 export interface Base {
+  readonly revision: number;
   entry(key: string): Entry | undefined;
   /** The keys that begin with the prefix, in their order. */
   tree(prefix: string): readonly (readonly [key: string, Entry])[];
@@ -70,6 +71,11 @@ export class Draft {
 
   constructor(base: Base) {
     this.#base = base;
+  }
+
+  /** The earliest revision that the changes can get. */
+  get revision(): number {
+    return this.#base.revision + 1;
   }
 
   /** Returns the key for a result that does not depend on it. */
@@ -179,7 +185,7 @@ function change(verb: Write, { key, name, value, flags, index, session }: Operat
     case 'set':
       return put({});
     case 'cas':
-      if ((draft.get(key)?.modified ?? 0) === index) return put({});
+      if ((draft.get(key) ?? NO_ENTRY).modified === index) return put({});
       throw new OperationError(`failed to set key ${quoted}, index is stale`);
     case 'lock': {
       const held = draft.lock(key, name, session);
@@ -194,7 +200,7 @@ function change(verb: Write, { key, name, value, flags, index, session }: Operat
       draft.delete(key);
       return [];
     case 'delete-cas':
-      if ((draft.get(key)?.modified ?? index) !== index) {
+      if ((draft.get(key) ?? { modified: index }).modified !== index) {
         throw new OperationError(`failed to delete key ${quoted}, index is stale`);
       }
       draft.delete(key);
@@ -221,7 +227,7 @@ function read(verb: Read, { key, name, index, session }: Operation, draft: Draft
   const holder = entry.state.held?.session ?? '';
   if (verb === 'check-index' && entry.modified !== index) {
     throw new OperationError(
-      `failed index check for key ${quoted}, current modify index ${entry.modified} != ${index}`,
+      `failed index check for key ${quoted}, current modify index ${entry.modified ?? draft.revision} != ${index}`,
     );
   }
   if (verb === 'check-session' && holder !== session) {
