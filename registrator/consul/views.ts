@@ -37,16 +37,13 @@ export function hostCheckView(node: string, { id, name, status, notes, output, t
     ServiceTags: [],
     Type: type,
     Definition: {},
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 
-/** `?pretty` indents the JSON, for people. `finish` completes the text. */
-export function consulJson(
-  context: Context,
-  value: unknown,
-  status: 200 | 404 | 409 | 429 | 503 = 200,
-  finish = (text: string) => text,
-): Response {
+/** `?pretty` indents the JSON, for people. */
+export function consulJson(context: Context, value: unknown, status: 200 | 404 | 409 | 429 | 503 = 200): Response {
   const text = context.req.query('pretty') === undefined ? JSON.stringify(value) : JSON.stringify(value, null, 4);
-  return context.body(`${finish(text)}\n`, status, { 'content-type': 'application/json' });
+  return context.body(`${text}\n`, status, { 'content-type': 'application/json' });
 }

@@ -7,6 +7,7 @@ import { readJson } from '../../api/body.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { deregister } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';
+import { datacenterOf } from '../datacenter.ts';
 import { fromRequest } from '../definition/form.ts';
 import { readConsulService, withChecks } from '../definition/schema.ts';
 import { SERVICE_FIELDS } from '../filter-fields.ts';
@@ -30,11 +31,13 @@ export function serviceRoutes(parts: AgentParts): Hono {
 function readRoutes({ services, waits }: AgentParts): Hono {
   const app = new Hono();
   app.get('/agent/services', (context) => {
-    const views = services.all().map((one): [string, object] => [consulIdOf(one.service), serviceView(one)]);
+    const views = services
+      .all()
+      .map((one): [string, object] => [consulIdOf(one.service), serviceView(one, datacenterOf(context))]);
     return consulJson(context, selected(context, SERVICE_FIELDS, views));
   });
   app.get('/agent/service/:id{.+}', async (context) => {
-    const view = () => withHash(serviceView(services.find(context.req.param('id'))));
+    const view = () => withHash(serviceView(services.find(context.req.param('id')), datacenterOf(context)));
     const { hash } = context.req.query();
     // Whoever knows the hash waits until it is another one.
     if (hash !== undefined && hash === view().ContentHash) {
@@ -54,9 +57,9 @@ function readRoutes({ services, waits }: AgentParts): Hono {
 
 function healthRoutes({ services, registrations, hostChecks }: AgentParts): Hono {
   const app = new Hono();
-  const health = (one: Known): { AggregatedStatus: Status; Service: object; Checks: object[] } => ({
+  const health = (one: Known, context: Context): { AggregatedStatus: Status; Service: object; Checks: object[] } => ({
     AggregatedStatus: aggregatedStatus(one),
-    Service: serviceView(one),
+    Service: serviceView(one, datacenterOf(context)),
     Checks: [
       ...hostChecks.all('result').map((check) => hostCheckView(registrations.hostname, check)),
       ...checkViews(one, registrations.hostname),
@@ -70,13 +73,13 @@ function healthRoutes({ services, registrations, hostChecks }: AgentParts): Hono
       : consulJson(context, body, HEALTH_CODES[status]);
   };
   app.get('/agent/health/service/id/:id{.+}', (context) => {
-    const one = health(services.find(context.req.param('id')));
+    const one = health(services.find(context.req.param('id')), context);
     return answer(context, one.AggregatedStatus, one);
   });
   app.get('/agent/health/service/name/:name', (context) => {
     const named = services.all().filter(({ service }) => service.name === context.req.param('name'));
     if (named.length === 0) return consulJson(context, [], 404);
-    const all = named.map(health);
+    const all = named.map((one) => health(one, context));
     const worst = WORST_FIRST.find((status) => all.some((one) => one.AggregatedStatus === status))!;
     return answer(context, worst, all);
   });
@@ -93,6 +96,9 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
       const checks = before === undefined ? [] : fromRequest(before.request).definition.checks;
       return { definition: withChecks({ ...definition, checks }, definition.checks) };
     });
+    // In Consul, maintenance mode is one of the existing checks.
+    const replaced = replaces && registrations.byAlias(definition.id);
+    if (replaced) agent.maintain(fullName(replaced.service), false);
     await synced(agent);
     return context.body(null);
   });

@@ -10,7 +10,7 @@ import {
 import { readWeightAttribute } from '../../../model/services/instance.ts';
 import type { Registered } from '../../api/registrations.ts';
 import type { Service } from '../../service.ts';
-import { DATACENTER, hostCheckView, taggedView } from '../views.ts';
+import { hostCheckView, taggedView } from '../views.ts';
 
 /** A service of this agent, with its registration unless it is a container or in a native file. */
 export interface Known {
@@ -18,7 +18,7 @@ export interface Known {
   readonly registered: Registered | undefined;
 }
 
-export function serviceView({ service }: Known): object {
+export function serviceView({ service }: Known, datacenter: string): object {
   return {
     ID: consulIdOf(service),
     Service: service.name,
@@ -29,7 +29,7 @@ export function serviceView({ service }: Known): object {
     TaggedAddresses: taggedView(service.addresses),
     Weights: { Passing: readWeightAttribute(service.attrs), Warning: service.consul?.warningWeight ?? 1 },
     EnableTagOverride: service.consul?.enableTagOverride ?? false,
-    Datacenter: DATACENTER,
+    Datacenter: datacenter,
   };
 }
 

@@ -23,8 +23,11 @@ function idOf(node: CatalogNode): string {
   return hashedIds.get(node)!;
 }
 
-function taggedAddressesOf({ address, taggedAddresses }: CatalogNode): object {
-  return taggedAddresses ?? { lan: address, wan: address };
+function taggedAddressesOf({ address, taggedAddresses, isExternal }: CatalogNode): object {
+  if (taggedAddresses !== undefined || isExternal) return taggedAddresses ?? {};
+  return address.includes(':')
+    ? { lan: address, lan_ipv6: address, wan: address, wan_ipv6: address }
+    : { lan: address, lan_ipv4: address, wan: address, wan_ipv4: address };
 }
 
 export function nodeView(node: CatalogNode, datacenter: string): object {
