@@ -1,10 +1,10 @@
 /** The same requests for keys, sessions, locks and transactions to Consul and to the registrator, on Roster and on etcd. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startStore } from '../registrator/store.ts';
-import { startEtcd } from '../support/etcd.ts';
-import { findPeer } from '../support/peers.ts';
-import { type ConsulPair, startConsulPair } from './consul-pair.ts';
-import { SCRIPTS, type Step } from './consul-scripts.ts';
+import { startStore } from '../../../registrator/store.ts';
+import { startEtcd } from '../../../support/etcd.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { SCRIPTS, type Step } from './kv-scripts.ts';
+import { type ConsulPair, startConsulPair } from './pair.ts';
 
 const program = findPeer('consul');
 const etcd = findPeer('etcd');

@@ -1,13 +1,13 @@
-/** The same registrations, checks and maintenance at Consul and at the registrator, one after the other. */
+/** What the differential test does not generate: invalid requests, rare endpoints and blocking queries. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { findPeer } from '../support/peers.ts';
-import { STEPS } from './consul-agent-steps.ts';
-import { answer } from './consul-answers.ts';
-import { type ConsulPair, startConsulPair } from './consul-pair.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { answer } from './answers.ts';
+import { STEPS } from './api-steps.ts';
+import { type ConsulPair, startConsulPair } from './pair.ts';
 
 const program = findPeer('consul');
 
-describe.skipIf(program === undefined)("Consul's agent API", () => {
+describe.skipIf(program === undefined)("Consul's API", () => {
   let pair: ConsulPair;
 
   beforeAll(async () => {
@@ -36,7 +36,7 @@ describe.skipIf(program === undefined)("Consul's agent API", () => {
     const ask = (url: string, path: string, request: RequestInit = {}) =>
       fetch(`${url}/v1/agent/service/${path}`, request);
     const register = async (url: string, fields: object): Promise<void> => {
-      const body = JSON.stringify({ ID: 'hashed', Name: 'web', Port: 80, ...fields });
+      const body = JSON.stringify({ Name: 'hashed', Port: 80, ...fields });
       expect((await ask(url, 'register', { method: 'PUT', body })).status).toBe(200);
     };
     for (const url of [pair.consul, pair.agent]) {
@@ -56,6 +56,33 @@ describe.skipIf(program === undefined)("Consul's agent API", () => {
       expect(after.tags).toEqual(['new']);
       expect(after.hash).not.toBe(before.hash);
       expect(await read(`?hash=${before.hash}&wait=2m`)).toEqual(after);
+    }
+  });
+
+  it('moves the index of a service only with its own changes, and wakes its readers', async () => {
+    for (const url of [pair.consul, pair.agent]) {
+      const read = async (path: string): Promise<{ index: number; size: number }> => {
+        const response = await fetch(`${url}/v1/health/service/${path}`);
+        const found = (await response.json()) as unknown[];
+        return { index: Number(response.headers.get('x-consul-index')), size: found.length };
+      };
+      const put = (path: string, body = ''): Promise<Response> =>
+        fetch(`${url}/v1/agent/service/${path}`, { method: 'PUT', body });
+      /** Waits for this many instances. Consul also wakes readers when nothing has changed for them. */
+      const changed = async (path: string, { index }: { index: number }, size: number): ReturnType<typeof read> => {
+        const next = await read(`${path}?index=${index}&wait=1m`);
+        return next.size === size ? next : changed(path, next, size);
+      };
+      const [web, before] = [await read('web'), await read('new')];
+      const appears = changed('new', before, 1);
+      await put('register', JSON.stringify({ ID: 'h1:new:90', Name: 'new', Port: 90, Address: '10.0.0.7' }));
+      const there = await appears;
+      expect(there.index).toBeGreaterThan(before.index);
+      const leaves = changed('new', there, 0);
+      await put('deregister/h1:new:90');
+      const gone = await leaves;
+      expect(gone.index).toBeGreaterThan(there.index);
+      expect(await read('web')).toEqual(web);
     }
   });
 });

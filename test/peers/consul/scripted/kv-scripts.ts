@@ -1,4 +1,4 @@
-/** Requests for consul-kv.test.ts. `{A}` stands for the id of the session `A`. */
+/** Requests for kv.test.ts. `{A}` stands for the id of the session `A`. */
 export interface Step {
   method: string;
   path: string;
@@ -213,6 +213,8 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     txn({ Verb: 'check-index', Key: 'none', Index: 1 }),
     txn({ Verb: 'check-not-exists', Key: 't/b' }),
     txn({ Verb: 'check-not-exists', Key: 'none' }),
+    txn({ Verb: 'set', Key: 'fresh' }, { Verb: 'cas', Key: 'fresh', Index: 0 }),
+    txn({ Verb: 'set', Key: 'fresh' }, { Verb: 'delete-cas', Key: 'fresh', Index: 1 }),
     txn({ Verb: 'foo', Key: 't' }),
     txn(
       { Verb: 'set', Key: 'u/1', Value: VALUE },

@@ -1,6 +1,6 @@
-/** Requests for consul-agent.test.ts, in their order. */
+/** Requests for api.test.ts, in their order. */
 import { expect } from 'vitest';
-import type { Answer, Differences } from './consul-answers.ts';
+import type { Answer, Differences } from './answers.ts';
 
 export interface Step {
   readonly method: string;
@@ -56,25 +56,21 @@ export const STEPS: readonly Step[] = [
   inOwnWords(register({ Name: 'a', Tags: 'x' }), 'tags: '),
   inOwnWords(put('agent/service/register', '{'), 'not valid JSON'),
   inOwnWords(put('agent/service/register', ''), 'no body'),
-  inOwnWords(put('agent/service/register', '[]'), 'name: Missing service name'),
+  inOwnWords(put('agent/service/register', '[]'), 'expected an object'),
   inOwnWords(register({ Name: 'a', Check: { Name: 'x' } }), 'expected exactly one of'),
-  inOwnWords(register({ Name: 'a', Check: { TTL: 'x' } }), 'ttl: expected'),
+  inOwnWords(register({ Name: 'a', Check: { TTL: 'x' } }), 'not a valid duration'),
   inOwnWords(register({ Name: 'a', Check: { TTL: '1m', Status: 'good' } }), "'passing', 'warning' or 'critical'"),
   inOwnWords(register({ Name: 'a', Kind: 'connect-proxy' }), 'does not provide a service mesh'),
   differing(register({ Name: 'a', Port: 70_000 }), 'no program could connect', {
     status: 400,
-    body: expect.stringContaining('a single port from 1 to 65535'),
-  }),
-  differing(register({ Name: 'b', Address: 'db.example' }), 'readers of the store expect IP addresses', {
-    status: 400,
-    body: expect.stringContaining('not a hostname'),
+    body: expect.stringContaining('an integer from 0 to 65535'),
   }),
   differing(
     register({ Name: 'c', Check: { Args: ['true'], Interval: '1s' } }),
     'the caller may not do this; nothing is broken',
     { status: 403, body: expect.stringContaining('--api-commands') },
   ),
-  ...['a', 'b'].map((id) => missing(put(`agent/service/deregister/${id}`), `service ID "${id}"`)),
+  missing(put('agent/service/deregister/a'), 'service ID "a"'),
 
   // Fields that newer clients send.
   ...[
@@ -127,47 +123,32 @@ export const STEPS: readonly Step[] = [
   differing(put('agent/check/register', { Name: 'x', ServiceID: 'none', TTL: '1m' }), 'a mistake of the caller', {
     status: 400,
   }),
-  put('agent/check/register', { Name: 'extra', ServiceID: ID, TTL: '10m', Status: 'passing' }),
-  get('agent/checks'),
-  put('agent/check/deregister/extra'),
-  put('agent/check/register', { Name: 'disk', Notes: 'space on /', TTL: '10m', Status: 'passing' }),
   put('agent/check/register', { ID: 'port', Name: 'Port of the host', TCP: '127.0.0.1:1', Interval: '1h' }),
-  get('agent/checks'),
-  get('health/node/h1'),
-  get('health/service/web'),
-  get('health/service/web?passing'),
-  get('health/checks/web'),
   get('health/state/critical'),
   put('agent/check/deregister/port'),
   get('health/service/web?passing'),
-  put('agent/check/warn/disk?note=nearly+full'),
-  get('health/state/warning'),
-  get('health/service/web?passing'),
-  get(`agent/health/service/id/${ID}`),
-  put('agent/check/fail/disk'),
-  get('health/service/web'),
-  get(`agent/health/service/id/${ID}?format=text`),
-  put('agent/check/deregister/disk'),
-  get('health/node/h1'),
 
-  // Maintenance.
+  // Invalid maintenance and catalog requests.
   put(`agent/service/maintenance/${ID}`),
   put(`agent/service/maintenance/${ID}?enable=x`),
-  put(`agent/service/maintenance/${ID}?enable=true&reason=upgrade`),
-  get('agent/checks'),
-  put(`agent/service/maintenance/${ID}?enable=true`),
-  get('agent/checks'),
-  get(`agent/health/service/id/${ID}`),
-  get('health/service/web?passing'),
-  put(`agent/service/maintenance/${ID}?enable=false`),
-  put('agent/maintenance?enable=true&reason=upgrade'),
-  get('agent/checks'),
-  get('health/node/h1'),
-  get('health/service/web?passing'),
-  get(`agent/health/service/id/${ID}`),
-  put('agent/maintenance?enable=false'),
-  get('health/service/web?passing'),
-  put(`agent/service/deregister/${ID}`),
-  get('agent/services'),
-  differing(get('health/node/h1'), 'the store knows a node by its services', { body: [] }),
+  put('agent/maintenance'),
+  put('catalog/register', { Address: '10.0.0.50' }),
+  put('catalog/register', { Node: 'ext1' }),
+  put('catalog/register', { Node: 'ext1', Address: '10.0.0.50', Datacenter: 'dc2' }),
+  put('catalog/deregister', {}),
+  put('catalog/deregister', { Node: 'h1', ServiceID: 'none' }),
+
+  // Invalid and rare reads.
+  ...[
+    ...['agent/maintenance', 'catalog/register', 'catalog/service/', 'health/state/unknown', 'query', 'acl/tokens'],
+    ...['health/connect/web', 'catalog/connect/web', 'catalog/datacenters?dc=dc2'],
+    ...['passing=false', 'passing=x', 'filter=Foo+==+1'].map((query) => `health/service/web?${query}`),
+    ...['dc=dc2', 'index=x', 'wait=2', 'stale&consistent', 'cached&consistent'].map(
+      (query) => `catalog/service/web?${query}`,
+    ),
+    'catalog/service/web?filter=blue+not+in+ServiceTags',
+    'catalog/node/h1?filter=Service+==+web',
+    'agent/services?filter=Service+==+db',
+    'agent/health/service/name/web?format=text',
+  ].map((path) => get(path)),
 ];

@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseLayout } from '../../registrator/write/layouts.ts';
-import { startApiAgent } from '../registrator/api/agent.ts';
-import { type RunningStore, startStore } from '../registrator/store.ts';
-import { eventually } from '../registrator/wait.ts';
-import { freePort } from '../support/ports.ts';
+import { parseLayout } from '../../../../registrator/write/layouts.ts';
+import { startApiAgent } from '../../../registrator/api/agent.ts';
+import { type RunningStore, startStore } from '../../../registrator/store.ts';
+import { eventually } from '../../../registrator/wait.ts';
+import { freePort } from '../../../support/ports.ts';
 
 export interface ConsulPair {
   readonly consul: string;

@@ -12,15 +12,15 @@ const DIFFERENCES: Differences = {
   ServiceProxy: 'no service mesh',
   Proxy: 'no service mesh',
   Connect: 'no service mesh',
-  Output: 'the store has no output of checks',
-  Type: 'the store has no type of checks',
+  Output: 'network errors are worded differently',
+  Type: 'Consul omits it on some endpoints',
   Definition: 'as before',
   consul: 'a service of Consul itself',
 };
 /** The same for fields of nodes. */
 const NODE_DIFFERENCES: Differences = {
   ID: 'random in Consul',
-  Address: 'the address of a service, because the store has none of the node',
+  Address: 'the two agents have different addresses',
   Meta: "Consul's own network segment",
   NodeMeta: "Consul's own network segment",
 };

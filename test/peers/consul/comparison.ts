@@ -1,0 +1,128 @@
+/** Sends each request to Consul and to Roster, and fails on any mismatch that differences.ts does not explain. */
+import { isDeepStrictEqual } from 'node:util';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { eventually } from '../../registrator/wait.ts';
+import { setting } from '../../support/tier.ts';
+import { type Datacenter, NODES, type NodeName } from './datacenter.ts';
+import { DIFFERENCES, type Mismatch } from './differences.ts';
+import type { State } from './requests.ts';
+import { type Fields, identityOf, isObject, type Request, Side } from './side.ts';
+
+const CONVERGENCE_MS = 1_000 * setting('ROSTER_CONSUL_WAIT', 40);
+/** Limit on the mismatches in an error message. */
+const REPORTED_MAX = 25;
+
+export class Comparison {
+  readonly #consul: Side;
+  readonly #roster: Side;
+  readonly #history: Request[] = [];
+
+  constructor(consul: Datacenter, roster: Datacenter) {
+    this.#consul = new Side(consul);
+    this.#roster = new Side(roster);
+  }
+
+  async change(request: Request): Promise<void> {
+    this.#history.push(request);
+    for (const side of [this.#consul, this.#roster]) side.step = this.#history.length;
+    const mismatches = await this.#compare(request);
+    if (mismatches.length > 0) throw this.#failure(mismatches);
+  }
+
+  /** Repeats each read until both sides agree. */
+  async converge(reads: readonly Request[]): Promise<void> {
+    const backoff = new Backoff(5, 500);
+    let deadline: number | undefined;
+    for (let pending = reads; pending.length > 0; ) {
+      const mismatches: Mismatch[] = [];
+      for (const read of pending) mismatches.push(...(await this.#compare(read)));
+      if (mismatches.length === 0) return;
+      deadline ??= performance.now() + CONVERGENCE_MS;
+      if (performance.now() > deadline) throw this.#failure(mismatches);
+      pending = [...new Set(mismatches.map(({ request }) => request))];
+      await sleep(backoff.next());
+    }
+  }
+
+  /** Waits until Consul's catalog reflects its agents. Before that, both sides could agree on an outdated answer. */
+  async settle(): Promise<State> {
+    const [h1, h2] = await Promise.all(
+      NODES.map((node) => eventually(`Consul syncs ${node}`, () => this.#synced(node))),
+    );
+    return {
+      services: { h1: h1!.services, h2: h2!.services },
+      checks: { h1: h1!.checks, h2: h2!.checks },
+      sessions: (await this.#list('h1', 'session/list')).map(({ ID }) => String(ID)),
+    };
+  }
+
+  async #synced(node: NodeName): Promise<{ services: string[]; checks: Fields[] } | undefined> {
+    const services = await this.#list(node, 'agent/services');
+    const checks = await this.#list(node, 'agent/checks');
+    const listed = [
+      ...(await this.#list(node, `catalog/node/${node}`, 'Services')),
+      ...(await this.#list(node, `health/node/${node}`)),
+    ];
+    const summary = (items: Fields[]) =>
+      items
+        .filter(({ ID }) => ID !== 'consul')
+        .map(({ ID, Tags, CheckID, Status }) => `${ID ?? CheckID} ${Tags ?? Status}`)
+        .sort();
+    const local = [...services, ...checks, { CheckID: 'serfHealth', Status: 'passing' }];
+    if (!isDeepStrictEqual(summary(local), summary(listed))) return undefined;
+    return {
+      services: services.map(({ ID }) => String(ID)),
+      checks: checks.filter(({ Type }) => Type !== 'maintenance'),
+    };
+  }
+
+  async #list(node: NodeName, path: string, field?: string): Promise<Fields[]> {
+    const { body } = await this.#consul.ask({ node, method: 'GET', path });
+    return Object.values(Object(field === undefined ? body : Object(body)[field]));
+  }
+
+  async #compare(request: Request): Promise<Mismatch[]> {
+    const ask = (side: Side, name: string) => side.ask(request).catch((error) => ({ status: `${name}: ${error}` }));
+    const [consul, roster] = await Promise.all([ask(this.#consul, 'Consul'), ask(this.#roster, 'Roster')]);
+    return unexplained({
+      request,
+      answers: { consul, roster },
+      path: '',
+      parents: { consul: {}, roster: {} },
+      consul,
+      roster,
+    });
+  }
+
+  #failure(mismatches: readonly Mismatch[]): Error {
+    const format = ({ node, method, path, body = '' }: Request) =>
+      `${node} ${method} ${path} ${body.replaceAll('\n', ' ')}`;
+    const brief = (value: unknown) => JSON.stringify(Array.isArray(value) ? value.map(identityOf) : value);
+    const distinct = new Map(
+      mismatches.map((one) => [`Consul ${brief(one.consul)}, Roster ${brief(one.roster)}`, one]),
+    );
+    const lines = [...distinct]
+      .slice(0, REPORTED_MAX)
+      .map(
+        ([values, { request, path, parents }]) =>
+          `! ${format(request)}${path} (${identityOf(parents.consul)}): ${values}`,
+      );
+    const steps = this.#history.map((request, at) => `${at + 1}. ${format(request)}`);
+    return new Error(['Roster differs from Consul after these steps:', ...steps, ...lines].join('\n'));
+  }
+}
+
+function unexplained(mismatch: Mismatch): Mismatch[] {
+  const { path, consul, roster } = mismatch;
+  if (isDeepStrictEqual(consul, roster) || DIFFERENCES.some(({ explains }) => explains?.(mismatch))) return [];
+  if (!isObject(consul) || !isObject(roster) || consul.length !== roster.length) return [mismatch];
+  return Object.keys({ ...consul, ...roster }).flatMap((name) =>
+    unexplained({
+      ...mismatch,
+      path: `${path}.${name}`,
+      parents: { consul, roster },
+      consul: consul[name],
+      roster: roster[name],
+    }),
+  );
+}

@@ -1,0 +1,202 @@
+/** Every known difference from Consul 1.7.3. */
+import { isDeepStrictEqual } from 'node:util';
+import { ADDRESSES, DATACENTER } from './datacenter.ts';
+import { EXTERNAL_NODES } from './requests.ts';
+import { type Answer, type Fields, isObject, type Request } from './side.ts';
+
+/** A part of an answer on which the two sides disagree. */
+export interface Mismatch {
+  readonly request: Request;
+  readonly answers: { readonly consul: Answer; readonly roster: Answer };
+  /** As in `.body.0.Service.Port`; empty for the whole answer. */
+  readonly path: string;
+  /** The objects that contain the part. */
+  readonly parents: { readonly consul: Fields; readonly roster: Fields };
+  readonly consul: unknown;
+  readonly roster: unknown;
+}
+
+interface Difference {
+  /** The bold words of its line under "Differences" in docs/from-consul.md. */
+  readonly topic: string;
+  readonly reason: string;
+  /** Absent if the random requests avoid the difference. */
+  readonly explains?: (mismatch: Mismatch) => boolean;
+}
+
+const NODE_ADDRESSES: Fields = { ...ADDRESSES, ...EXTERNAL_NODES };
+
+/** Matches a field whose path matches `field`, in the answer to a request whose `METHOD PATH` matches `route`. */
+const at =
+  (route: RegExp, field: RegExp, test: (mismatch: Mismatch) => boolean) =>
+  (mismatch: Mismatch): boolean =>
+    field.test(mismatch.path) && route.test(`${mismatch.request.method} ${mismatch.request.path}`) && test(mismatch);
+
+const values =
+  (consul: unknown, roster: unknown) =>
+  (mismatch: Mismatch): boolean =>
+    isDeepStrictEqual([mismatch.consul, mismatch.roster], [consul, roster]);
+
+/** Whether Go would decode the value to zero values only. */
+const isEmpty = (value: unknown): boolean =>
+  isObject(value) ? Object.values(value).every(isEmpty) : !value || value === '0s';
+
+/** The node of the instance that contains the mismatch. */
+function nodeOf({ request, answers, path }: Mismatch): string {
+  if (request.path.startsWith('agent/')) return request.node;
+  const { body } = answers.consul;
+  const { Node } = Array.isArray(body) ? body[Number(path.split('.')[2])] : body;
+  return Node.Node ?? Node;
+}
+
+/** The last tag of an instance ends with a number that grows with each registration. */
+const serialOf = ({ ServiceTags }: Fields): number => Number(/\d+$/.exec(String(ServiceTags))?.[0] ?? -1);
+
+const WHOLE = /^$/;
+const SERVICE_READS = /^GET (?:agent|catalog|health)/;
+
+export const DIFFERENCES: readonly Difference[] = [
+  {
+    topic: 'Service addresses',
+    reason: 'APISIX does not fall back to the address of the node',
+    explains: at(
+      SERVICE_READS,
+      /\.(?:Service)?Address$/,
+      (one) => one.consul === '' && one.roster === NODE_ADDRESSES[nodeOf(one)],
+    ),
+  },
+  {
+    topic: 'Tagged addresses',
+    reason: 'Consul adds copies of the service address',
+    explains: at(
+      SERVICE_READS,
+      /TaggedAddresses\.[lw]an_ipv[46]$/,
+      ({ consul, roster }) => isObject(consul) && roster === undefined,
+    ),
+  },
+  {
+    topic: 'External nodes',
+    reason: 'Traefik tells instances apart by node ID and service ID',
+    explains: at(SERVICE_READS, /\.ID$/, values('', '<uuid>')),
+  },
+  { topic: 'Failed hosts', reason: 'instances are attached to leases; no agent fails here' },
+  { topic: 'Flapping instances', reason: 'each change can reload proxies; here, every instance has a tag of its own' },
+  {
+    topic: 'Check IDs',
+    reason: 'Consul takes the check from the other service; here, check IDs contain the service ID',
+  },
+  {
+    topic: 'Check output',
+    reason: 'both defer output to save writes, Consul until a random later sync',
+    explains: at(/^GET health/, /\.Output$/, ({ parents }) => parents.roster.Type === 'ttl'),
+  },
+  {
+    topic: 'Check fields',
+    reason: 'Consul copies them when the check is registered, and misses later changes to the service',
+    explains: at(
+      SERVICE_READS,
+      /\.Service(?:Name|Tags)$/,
+      ({ parents: { consul, roster } }) => 'CheckID' in consul && serialOf(consul) < serialOf(roster),
+    ),
+  },
+  {
+    topic: 'Check fields',
+    reason: 'in Consul, the default name of a check keeps the former name of its service',
+    explains: at(
+      SERVICE_READS,
+      /\.Name$/,
+      ({ consul, roster, parents }) =>
+        /^Service '.+' check$/.test(String(consul)) && roster === `Service '${parents.roster.ServiceName}' check`,
+    ),
+  },
+  {
+    topic: 'Check fields',
+    reason: 'Consul omits the type in agent/health, and for top-level checks in files',
+    explains: at(
+      SERVICE_READS,
+      /\.Type$/,
+      ({ request, consul, parents }) =>
+        consul === '' &&
+        (request.path.startsWith('agent/health') || /^(?:json|hcl) check$/.test(String(parents.consul.CheckID))),
+    ),
+  },
+  {
+    topic: 'Restarts',
+    reason: 'Consul forgets the initial status of a TTL check; here, heartbeats precede each restart',
+  },
+  { topic: 'Sessions', reason: 'only its own agent watches the checks of a session; here, none names another node' },
+  { topic: 'Lock delays', reason: 'they are leases; here, sessions have no lock delay' },
+  {
+    topic: 'LockIndex',
+    reason: 'Consul resets it when a key is written without `acquire`',
+    explains: at(/^GET kv|^PUT txn/, /\.LockIndex$/, ({ consul, roster }) => Number(roster) > Number(consul)),
+  },
+  { topic: 'Transactions', reason: 'agents own the catalog; here, all operations are on keys' },
+  { topic: 'Double slashes', reason: 'a redirect turns the PUT of many clients into a GET; see kv-scripts.ts' },
+  { topic: 'DNS records', reason: 'resolvers may cache them briefly', explains: at(/^DNS/, /\.ttl$/, values(0, 1)) },
+  {
+    topic: 'SRV targets',
+    reason: 'the names of 0.2.0; the addresses of the targets are compared',
+    explains: at(/^DNS SRV/, /\.target$/, ({ roster }) => /^[0-9a-f]+\.addr\.consul$/.test(String(roster))),
+  },
+  {
+    topic: 'SRV targets',
+    reason: 'Consul resolves any address, even if nothing is registered there',
+    explains: at(/^DNS A \w+\.addr\./, WHOLE, ({ answers }) => answers.roster.status === 'NXDOMAIN'),
+  },
+  {
+    topic: 'CNAME answers',
+    reason: 'stub resolvers need the address, which Consul adds only with a recursor',
+    explains: at(
+      /^DNS A/,
+      /^\.body\.A/,
+      ({ consul, roster }) => consul === undefined && Object(roster).name === 'localhost',
+    ),
+  },
+  {
+    topic: 'CNAME answers',
+    reason: 'a cached CNAME would hide the addresses of the other family',
+    explains: at(/^DNS A/, /^\.body\.CNAME /, ({ answers }) =>
+      isDeepStrictEqual(answers.roster, { status: 'NOERROR', body: {} }),
+    ),
+  },
+  {
+    topic: 'Empty fields',
+    reason: 'Consul varies between null, empty and absent, depending on the endpoint',
+    explains: at(
+      SERVICE_READS,
+      /\.(?:Service)?(?:Meta|Tags|TaggedAddresses|Proxy|Definition)$/,
+      ({ consul, roster }) => isEmpty(consul) && isObject(roster) && Object.keys(roster).length === 0,
+    ),
+  },
+  {
+    topic: 'Consul internals',
+    reason: 'there are no network segments',
+    explains: at(SERVICE_READS, /Meta\.consul-network-segment$/, values('', undefined)),
+  },
+  {
+    topic: 'Consul internals',
+    reason: 'there is no server RPC port, and no Serf or Raft protocol version',
+    explains: at(/^GET catalog\/node/, /\.Services\.consul\.(?:Port|Meta)$/, () => true),
+  },
+  {
+    topic: 'Errors',
+    reason: 'a Consul client forwards requests to a server',
+    explains: at(/^PUT/, /^\.body$/, ({ consul, roster }) => consul === `rpc error making call: ${roster}`),
+  },
+  {
+    topic: 'Errors',
+    reason: 'a check for an unknown service is a mistake of the caller',
+    explains: at(/^PUT agent\/check\/register/, /^\.status$/, values(500, 400)),
+  },
+  {
+    topic: 'Newer Consul versions',
+    reason: 'unknown IDs return 404',
+    explains: at(/^PUT agent\/\w+\/\w+\/none\b/, WHOLE, ({ answers }) => answers.roster.status === 404),
+  },
+  {
+    topic: 'Newer Consul versions',
+    reason: 'local services name their datacenter',
+    explains: at(/^GET agent/, /\.Datacenter$/, values(undefined, DATACENTER)),
+  },
+];

@@ -1,0 +1,48 @@
+/** Random requests and restarts at two Consul agents and two Roster agents, whose HTTP and DNS answers must agree. */
+import { readFile } from 'node:fs/promises';
+import { expect, it, onTestFinished } from 'vitest';
+import { findPeer } from '../../support/peers.ts';
+import { startRoster } from '../../support/roster.ts';
+import { byTier, runs, setting } from '../../support/tier.ts';
+import { Comparison } from './comparison.ts';
+import { consul, Datacenter, roster } from './datacenter.ts';
+import { DIFFERENCES } from './differences.ts';
+import { listReads, Requests, STATE_READS } from './requests.ts';
+
+const SEED = setting('ROSTER_CONSUL_SEED', byTier({ ci: 1, soak: Date.now() % 1e6 }));
+const STEPS = setting('ROSTER_CONSUL_STEPS', runs(200));
+/** Every step compares the state and a sample of the other reads. Every so many steps, all reads are compared. */
+const SAMPLE_SIZE = 12;
+const SWEEP_STEPS = 50;
+
+const program = findPeer('consul');
+
+it.skipIf(program === undefined)(
+  `answers like Consul (ROSTER_CONSUL_SEED=${SEED})`,
+  { timeout: 120_000 + STEPS * 2_000 },
+  async () => {
+    const store = await startRoster();
+    onTestFinished(() => store.stop());
+    const sides = [await Datacenter.create(consul(program!)), await Datacenter.create(roster(store.endpoint))] as const;
+    for (const side of sides) onTestFinished(() => side.stop());
+    await Promise.all(sides.map((side) => side.start()));
+
+    const comparison = new Comparison(...sides);
+    const requests = new Requests(SEED);
+    let state = await comparison.settle();
+    for (let step = 1; step <= STEPS; step++) {
+      for (const request of requests.next(state)) await comparison.change(request);
+      state = await comparison.settle();
+      const reads = listReads(state);
+      const sample = requests.times(SAMPLE_SIZE, () => requests.pick(reads));
+      await comparison.converge([...STATE_READS, ...(step % SWEEP_STEPS === 0 || step === STEPS ? reads : sample)]);
+    }
+  },
+);
+
+it('documents exactly the known differences', async () => {
+  const page = await readFile(new URL('../../../docs/from-consul.md', import.meta.url), 'utf8');
+  const section = page.split(/^#+ /m).find((text) => text.startsWith('Differences\n'))!;
+  const documented = [...section.matchAll(/^- (?:\*\*(.+?):?\*\*)?/gm)].map(([, topic]) => topic);
+  expect(documented).toEqual([...new Set(DIFFERENCES.map(({ topic }) => topic))]);
+});

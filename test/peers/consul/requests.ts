@@ -1,0 +1,295 @@
+/** Random requests. Names come from small pools, so that requests collide within a node and across nodes. */
+import { crc32 } from '../../../core/util/crc32.ts';
+import { Prng } from '../../../core/util/prng.ts';
+import { ADDRESSES, DATACENTER, NODES, type NodeName } from './datacenter.ts';
+import { type Fields, isObject, type Request } from './side.ts';
+
+const NAMES = ['web', 'order_db', 'order-db', 'Billing'];
+const IDS = ['web1', 'scope/member', 'h2:pay:80', 'A b%2F?', 'größe.1', 'web:blue'];
+const TAGS = ['v1', 'Primary', 'urlprefix-/a b,c'];
+const SERVICE_ADDRESSES = ['127.0.1.1', '127.0.1.2', '::1', 'localhost', ADDRESSES.h1];
+const METAS = [{}, { apiVersion: 'V2', gRPC_port: '9' }, { weight: '0' }, { a: '', A: 'x' }];
+export const EXTERNAL_NODES = { ext1: '127.0.2.1', ext2: '127.0.2.2' };
+const STATUSES = ['passing', 'passing', 'passing', 'warning', 'critical'];
+const KEYS = ['a', 'ab', 'a/', 'a/b', 'a/c/d', 'app,prod/ü x'];
+const PREFIXES = ['a', 'a/', 'a/c', 'app'];
+const TXN_VERBS = [
+  ...['set', 'set', 'set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'],
+  ...['get', 'get-tree', 'check-index', 'check-session', 'check-not-exists'],
+];
+
+/** What Consul has at present. */
+export interface State {
+  readonly services: Readonly<Record<NodeName, readonly string[]>>;
+  /** The TTL checks. */
+  readonly checks: Readonly<Record<NodeName, readonly Fields[]>>;
+  readonly sessions: readonly string[];
+}
+
+type Change = Omit<Request, 'node'>;
+
+const put = (path: string, body?: unknown): Change => ({ method: 'PUT', path, body: JSON.stringify(body) });
+const encode = (id: string): string => encodeURIComponent(id).replaceAll('%2F', '/');
+const atEachNode = (method: Request['method'], paths: readonly string[]): Request[] =>
+  NODES.flatMap((node) => paths.map((path) => ({ node, method, path })));
+
+/** Together, these show the whole state. */
+export const STATE_READS = atEachNode('GET', [
+  ...['agent/services', 'agent/checks', 'health/state/any', 'session/list', 'kv/?recurse'],
+  ...NAMES.map((name) => `health/service/${name}`),
+]);
+
+export function listReads({ services, sessions }: State): Request[] {
+  const names = [...NAMES, 'WEB', 'none'];
+  const nodes = [...NODES, ...Object.keys(EXTERNAL_NODES), 'H1', 'none'];
+  const queries = ['', '?tag=primary', '?tag=v1&tag=Primary', '?node-meta=Rack:h2'];
+  const http = [
+    ...['datacenters', 'nodes', 'services', 'nodes?node-meta=Rack:h1', 'services?node-meta=Rack:h2'].map(
+      (path) => `catalog/${path}`,
+    ),
+    ...['passing', 'warning', 'critical'].map((status) => `health/state/${status}`),
+    ...names.flatMap((name) => [
+      ...queries.flatMap((query) => [`catalog/service/${name}${query}`, `health/service/${name}${query}`]),
+      `health/service/${name}?passing`,
+      `health/service/${name}?filter=Service.Meta.apiVersion==V2`,
+      `health/checks/${name}`,
+      `agent/health/service/name/${name}`,
+    ]),
+    ...nodes.flatMap((node) => [`catalog/node/${node}`, `health/node/${node}`, `session/node/${node}`]),
+    ...sessions.map((id) => `session/info/${id}`),
+    ...KEYS.flatMap((key) => [`kv/${encode(key)}`, `kv/${encode(key)}?raw`]),
+    ...PREFIXES.flatMap((prefix) => ['recurse', 'keys', 'keys&separator=/'].map((query) => `kv/${prefix}?${query}`)),
+  ];
+  const dns = [
+    ...names.flatMap((name) => [
+      ...['A', 'AAAA', 'SRV'].map((type) => `${type} ${name}.service.consul`),
+      `A ${name}.service.${DATACENTER}.consul`,
+      `SRV primary.${name}.service.consul`,
+      `SRV _${name}._v1.service.consul`,
+      `SRV _${name}._tcp.service.consul`,
+    ]),
+    ...nodes.flatMap((node) => [`A ${node}.node.consul`, `AAAA ${node}.node.${DATACENTER}.consul`]),
+    'A consul.service.consul',
+    `A 7f000101.addr.${DATACENTER}.consul`,
+  ];
+  const local = NODES.flatMap((node) =>
+    services[node]
+      .flatMap((id) => [`agent/service/${encode(id)}`, `agent/health/service/id/${encode(id)}`])
+      .map((path): Request => ({ node, method: 'GET', path })),
+  );
+  return [...atEachNode('GET', http), ...atEachNode('DNS', dns), ...local];
+}
+
+export class Requests {
+  readonly #random: Prng;
+  #serial = 0;
+
+  constructor(seed: number) {
+    this.#random = new Prng(seed);
+  }
+
+  next({ services, checks, sessions }: State): Request[] {
+    const node = this.pick(NODES);
+    const service = () => this.#existing(services[node], 'none');
+    const check = () =>
+      this.#existing(
+        checks[node].map(({ CheckID }) => String(CheckID)),
+        'none',
+      );
+    const session = () => this.#existing(sessions, '<session 0>');
+    const weighted: [weight: number, () => Change][] = [
+      [14, () => this.#registerService(node)],
+      [5, () => put(`agent/service/deregister/${encode(service())}`)],
+      [4, () => this.#registerCheck(service())],
+      [2, () => put('agent/check/register', { ...this.#check(), Name: this.pick(['disk', 'Free memory']) })],
+      [4, () => put(`agent/check/deregister/${encode(check())}`)],
+      [14, () => this.#updateCheck(check())],
+      [4, () => put(`agent/service/maintenance/${encode(service())}?${this.#maintenance()}`)],
+      [3, () => put(`agent/maintenance?${this.#maintenance()}`)],
+      [7, () => this.#external()],
+      [4, () => this.#file(node)],
+      [8, () => this.#createSession(check)],
+      [4, () => put(`session/${this.pick(['renew', 'destroy'])}/${session()}`)],
+      [15, () => this.#kv(session())],
+      [
+        10,
+        () =>
+          put(
+            'txn',
+            this.times(1 + this.#random.int(3), () => ({ KV: this.#txnOperation(session()) })),
+          ),
+      ],
+      [2, () => ({ method: 'RESTART', path: '' })],
+    ];
+    const change = this.pick(weighted.flatMap(([weight, make]) => this.times(weight, () => make)))();
+    // Consul saves a TTL check's status only with a heartbeat.
+    const heartbeats = (change.method === 'RESTART' ? checks[node] : []).map(({ CheckID, Status, Output }) =>
+      put(`agent/check/update/${encode(String(CheckID))}`, { Status, Output }),
+    );
+    return [...heartbeats, change].map((each) => ({ node, ...each }));
+  }
+
+  pick<T>(items: readonly T[]): T {
+    return items[this.#random.int(items.length)]!;
+  }
+
+  times<T>(count: number, make: (at: number) => T): T[] {
+    return Array.from({ length: count }, (_, at) => make(at));
+  }
+
+  #maybe<T>(...items: T[]): T | undefined {
+    return this.#random.int(2) === 0 ? undefined : this.pick(items);
+  }
+
+  #existing(ids: readonly string[], missing: string): string {
+    return ids.length === 0 || this.#random.int(15) === 0 ? missing : this.pick(ids);
+  }
+
+  #instance(node: string, id: string) {
+    // Among a node's instances with one address and port, Consul's DNS picks one at random.
+    const port = 1_024 + (crc32(Buffer.from(id)) % 60_000);
+    return {
+      // Flap damping never delays the only instance of a tag.
+      Tags: [...TAGS.filter(() => this.#maybe(true)), `${node}-${this.#serial++}`],
+      Address: this.#maybe(...SERVICE_ADDRESSES),
+      Port: this.pick([port, port, id === IDS[0] ? undefined : port + 1]),
+      Meta: this.#maybe<object>(...METAS),
+      Weights: this.#maybe({ Passing: 5, Warning: 2 }, { Passing: 3, Warning: 0 }),
+    };
+  }
+
+  #service(node: NodeName, ID: string | undefined) {
+    const Name = this.pick(NAMES);
+    const check = (at: number) => ({ ...this.#check(), CheckID: this.#maybe(`${ID ?? Name}/Check${at}`) });
+    const checks = this.pick([{}, { Check: check(0) }, { Checks: this.times(1 + this.#random.int(3), check) }]);
+    return { ID, Name, ...this.#instance(node, ID ?? Name), ...checks };
+  }
+
+  #check() {
+    return {
+      Name: this.#maybe('Is alive'),
+      Notes: this.#maybe('a note'),
+      TTL: '10h',
+      Status: this.pick([...STATUSES, undefined]),
+    };
+  }
+
+  #registerService(node: NodeName): Change {
+    const service = { ...this.#service(node, this.pick([...IDS, undefined])), EnableTagOverride: this.#maybe(false) };
+    return put(`agent/service/register${this.#maybe('?replace-existing-checks=true') ?? ''}`, service);
+  }
+
+  #registerCheck(ServiceID: string): Change {
+    return put('agent/check/register', {
+      ...this.#check(),
+      ServiceID,
+      Name: `More ${ServiceID}`,
+      ID: this.#maybe(`${ServiceID}+1`),
+    });
+  }
+
+  #updateCheck(id: string): Change {
+    return this.pick([
+      put(`agent/check/${this.pick(['pass', 'pass', 'warn', 'fail'])}/${encode(id)}${this.#maybe('?note=hm') ?? ''}`),
+      put(`agent/check/update/${encode(id)}`, { Status: this.pick(STATUSES), Output: this.#maybe('two\nlines') }),
+    ]);
+  }
+
+  #maintenance(): string {
+    return this.pick(['enable=false', 'enable=false', `enable=true${this.#maybe('&reason=upgrade') ?? ''}`]);
+  }
+
+  #external(): Change {
+    const [Node, Address] = this.pick(Object.entries(EXTERNAL_NODES));
+    const ID = this.pick(IDS.slice(0, 3));
+    const Service = { ID, Service: this.pick(NAMES), ...this.#instance(Node, ID) };
+    const Check = {
+      CheckID: `${ID}/${this.#random.int(2)}`,
+      Name: 'External',
+      ServiceID: ID,
+      Status: this.pick(STATUSES),
+    };
+    const register = (fields: object) =>
+      put('catalog/register', { Node, Address, NodeMeta: { Rack: Node }, ...fields });
+    return this.pick([
+      register({ Service }),
+      register({ Service, Check }),
+      register({ Service, Checks: [Check] }),
+      register({ Check }),
+      put('catalog/deregister', { Node, ...this.pick([{}, { ServiceID: ID }, { CheckID: Check.CheckID }]) }),
+    ]);
+  }
+
+  #file(node: NodeName): Change {
+    const format = this.pick(['json', 'hcl']);
+    const services = this.times(this.#random.int(3), (at) => this.#service(node, `${format}/File${at}`));
+    const check = this.#maybe({ ...this.#check(), Name: `${format} check`, service_id: services[0]?.ID });
+    const config = toConfig({ ...(services.length === 1 ? { service: services[0] } : { services }), check }) as Fields;
+    return {
+      method: 'FILE',
+      path: `services.${format}`,
+      body: format === 'hcl' ? toHcl(config) : JSON.stringify(config),
+    };
+  }
+
+  #createSession(check: () => string): Change {
+    return put('session/create', {
+      Name: this.#maybe('leader'),
+      Behavior: this.#maybe('release', 'delete'),
+      TTL: this.#maybe('10h', '0s'),
+      // With a delay, answers would depend on timing.
+      LockDelay: '0s',
+      ...this.pick([
+        {},
+        { Checks: this.pick([[], ['serfHealth'], [check()], ['serfHealth', check()]]) },
+        { NodeChecks: this.pick([[], [check()], ['serfHealth', check()]]) },
+        { ServiceChecks: [{ ID: check() }] },
+      ]),
+    });
+  }
+
+  #kv(session: string): Change {
+    const key = this.pick(KEYS);
+    const path = `kv/${encode(key)}`;
+    const cas = `cas=${this.#index(key)}`;
+    if (this.#random.int(5) === 0) {
+      return { method: 'DELETE', path: this.pick([path, `${path}?${cas}`, `kv/${this.pick(PREFIXES)}?recurse`]) };
+    }
+    const mode = this.pick(['', cas, `acquire=${session}`, `acquire=${session}`, `release=${session}`]);
+    return put(`${path}?${mode}${this.#maybe('&flags=7', '&flags=3304740253564472344') ?? ''}`, this.#serial++);
+  }
+
+  #txnOperation(Session: string): object {
+    const Verb = this.pick(TXN_VERBS);
+    const Key = this.pick(Verb.endsWith('-tree') ? PREFIXES : KEYS);
+    return { Verb, Key, Session, Value: btoa(`\xff${this.#serial++}`), Flags: this.#maybe(7), Index: this.#index(Key) };
+  }
+
+  #index(key: string): string | number {
+    return this.pick([0, 1, `<index ${key}>`, `<index ${key}>`]);
+  }
+}
+
+/** Renames the API's fields to those of configuration files. */
+function toConfig(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(toConfig);
+  if (!isObject(value)) return value;
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
+  return Object.fromEntries(
+    fields.map(([name, field]) => [
+      name === 'CheckID' ? 'id' : name.toLowerCase(),
+      name === 'Meta' ? field : toConfig(field),
+    ]),
+  );
+}
+
+function toHcl(fields: Fields): string {
+  const format = (value: unknown): string => {
+    if (Array.isArray(value)) return `[${value.map(format).join(', ')}]`;
+    return isObject(value) ? `{\n${toHcl(value)}}` : JSON.stringify(value);
+  };
+  const isBlock = (value: unknown) => isObject(value) && !Array.isArray(value);
+  return Object.entries(fields)
+    .map(([name, value]) => `${name} ${isBlock(value) ? '' : '= '}${format(value)}\n`)
+    .join('');
+}
