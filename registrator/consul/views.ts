@@ -4,9 +4,6 @@ import type { Context } from 'hono';
 import type { HostCheck } from '../../model/services/instance.ts';
 import type { Service } from '../service.ts';
 
-/** The only datacenter that Consul's clients see. */
-export const DATACENTER = 'dc1';
-
 /** Consul's nodes have UUIDs. Equal names have equal ones on every agent. */
 export function nodeId(node: string): string {
   const hex = createHash('sha256').update(node).digest('hex');
