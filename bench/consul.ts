@@ -65,7 +65,7 @@ export async function benchConsul(args: string[]): Promise<void> {
 }
 
 async function measure(side: Side, { readers, services, changes, seconds }: Settings): Promise<Figures> {
-  const connections = new Agent({ keepAlive: true });
+  const connections = new Agent({ keepAlive: true, maxFreeSockets: readers });
   const over = new AbortController();
   setMaxListeners(0, over.signal);
   /** When each change was sent, in milliseconds. */
@@ -90,6 +90,8 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
       last = seen;
     }
   };
+  // Accepting the connections is not part of the measurement, however long it takes.
+  await Promise.all(Array.from({ length: readers }, () => ask(connections, side.port, 'GET', 'catalog/datacenters')));
   const reading = Array.from({ length: readers }, (_, i) => read(`s${i % services}`));
   const changing = new Set<Promise<void>>();
   const timer = setInterval(() => {

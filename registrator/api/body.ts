@@ -17,8 +17,10 @@ export const limitBodies: MiddlewareHandler = bodyLimit({
 const VALUES = /^\/v1\/(?:kv\/|txn$)/;
 
 export const limitMostBodies: MiddlewareHandler = (context, next) => {
-  // To look for the body of a GET costs more than most answers.
-  const isFree = context.req.method === 'GET' || VALUES.test(context.req.path);
+  // `bodyLimit` opens the body as a web stream, which costs more than most answers. Node.js enforces Content-Length.
+  const { req } = context;
+  const isFree =
+    req.method === 'GET' || Number(req.header('content-length')) <= BODY_BYTES_MAX || VALUES.test(req.path);
   return isFree ? next() : limitBodies(context, next);
 };
 

@@ -6,7 +6,8 @@ import { Refusal } from '../../api/refusal.ts';
 
 /** Consul's clients send their token in one of these places. */
 export function tokenOf({ req }: Context): string | undefined {
-  const { 'x-consul-token': own, authorization = '' } = req.header();
+  const own = req.header('x-consul-token');
+  const authorization = req.header('authorization') ?? '';
   const [, scheme, given = ''] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? [];
   const sent = scheme?.toLowerCase() === 'basic' ? Buffer.from(given, 'base64').toString('utf8') : given;
   // A header in another form must not pass as an anonymous request.
