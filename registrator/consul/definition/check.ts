@@ -100,7 +100,7 @@ function readDuration(
   const text = given[field] || '0';
   const ms = parseDuration(text, 'ms');
   if (ms === undefined) {
-    throw invalid(given, `${field}: ${JSON.stringify(text)} is not a valid duration; expected a value such as "10s"`);
+    throw invalid(given, `${field}: invalid duration ${JSON.stringify(text)}; expected a value such as "10s"`);
   }
   if (ms > daysMax * 86_400_000) throw invalid(given, `${field}: the limit is ${daysMax} days`);
   return Math.ceil(ms) || undefined;
