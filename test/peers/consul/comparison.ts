@@ -5,7 +5,7 @@ import { eventually } from '../../registrator/wait.ts';
 import { setting } from '../../support/tier.ts';
 import { type Datacenter, NODES, type NodeName } from './datacenter.ts';
 import { DIFFERENCES, type Mismatch } from './differences.ts';
-import type { State } from './requests.ts';
+import { NAMES, type State } from './requests.ts';
 import { type Fields, identityOf, isObject, type Request, Side } from './side.ts';
 
 const CONVERGENCE_MS = 1_000 * setting('ROSTER_CONSUL_WAIT', 40);
@@ -49,9 +49,12 @@ export class Comparison {
     const [h1, h2] = await Promise.all(
       NODES.map((node) => eventually(`Consul syncs ${node}`, () => this.#synced(node))),
     );
+    const { body: tagsByName } = await this.#consul.ask({ node: 'h1', method: 'GET', path: 'catalog/services' });
     return {
+      registered: Object.keys(Object(tagsByName)),
       services: { h1: h1!.services, h2: h2!.services },
       checks: { h1: h1!.checks, h2: h2!.checks },
+      renamed: (await Promise.all(NAMES.map((name) => this.#renamed(name)))).flat(),
       sessions: (await this.#list('h1', 'session/list')).map(({ ID }) => String(ID)),
     };
   }
@@ -74,6 +77,12 @@ export class Comparison {
       services: services.map(({ ID }) => String(ID)),
       checks: checks.filter(({ Type }) => Type !== 'maintenance'),
     };
+  }
+
+  async #renamed(name: string): Promise<string[]> {
+    const checks = (await this.#list('h1', `health/service/${name}`)).flatMap(({ Checks }) => Checks as Fields[]);
+    const stale = checks.filter(({ ServiceName }) => ServiceName !== '' && ServiceName !== name);
+    return stale.flatMap(({ ServiceName }) => [name.toLowerCase(), String(ServiceName).toLowerCase()]);
   }
 
   async #list(node: NodeName, path: string, field?: string): Promise<Fields[]> {

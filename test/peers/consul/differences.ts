@@ -109,6 +109,7 @@ export const DIFFERENCES: readonly Difference[] = [
         /^Service '.+' check$/.test(String(consul)) && roster === `Service '${parents.roster.ServiceName}' check`,
     ),
   },
+  { topic: 'Check fields', reason: 'health/checks/NAME selects by the stale name; here, it is skipped for such names' },
   {
     topic: 'Check fields',
     reason: 'Consul omits the type in agent/health, and for top-level checks in files',
@@ -117,12 +118,12 @@ export const DIFFERENCES: readonly Difference[] = [
       /\.Type$/,
       ({ request, consul, parents }) =>
         consul === '' &&
-        (request.path.startsWith('agent/health') || /^(?:json|hcl) check$/.test(String(parents.consul.CheckID))),
+        (request.path.startsWith('agent/health') || String(parents.consul.CheckID).startsWith('Top-level')),
     ),
   },
   {
     topic: 'Restarts',
-    reason: 'Consul forgets the initial status of a TTL check; here, heartbeats precede each restart',
+    reason: 'Consul can forget the status of a TTL check; see heartbeatBeforeRestart',
   },
   { topic: 'Sessions', reason: 'only its own agent watches the checks of a session; here, none names another node' },
   { topic: 'Lock delays', reason: 'they are leases; here, sessions have no lock delay' },
@@ -133,6 +134,7 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   { topic: 'Transactions', reason: 'agents own the catalog; here, all operations are on keys' },
   { topic: 'Double slashes', reason: 'a redirect turns the PUT of many clients into a GET; see kv-scripts.ts' },
+  { topic: 'DNS names', reason: '0.2.0 equates order_db and order-db; here, each is resolved only while registered' },
   { topic: 'DNS records', reason: 'resolvers may cache them briefly', explains: at(/^DNS/, /\.ttl$/, values(0, 1)) },
   {
     topic: 'SRV targets',

@@ -4,7 +4,7 @@ import { Prng } from '../../../core/util/prng.ts';
 import { ADDRESSES, DATACENTER, NODES, type NodeName } from './datacenter.ts';
 import { type Fields, isObject, type Request } from './side.ts';
 
-const NAMES = ['web', 'order_db', 'order-db', 'Billing'];
+export const NAMES = ['web', 'order_db', 'order-db', 'Billing'];
 const IDS = ['web1', 'scope/member', 'h2:pay:80', 'A b%2F?', 'größe.1', 'web:blue'];
 const TAGS = ['v1', 'Primary', 'urlprefix-/a b,c'];
 const SERVICE_ADDRESSES = ['127.0.1.1', '127.0.1.2', '::1', 'localhost', ADDRESSES.h1];
@@ -24,6 +24,10 @@ export interface State {
   /** The TTL checks. */
   readonly checks: Readonly<Record<NodeName, readonly Fields[]>>;
   readonly sessions: readonly string[];
+  /** The names of all services. */
+  readonly registered: readonly string[];
+  /** The old and new names of renamed services whose checks Consul still lists under the old name. */
+  readonly renamed: readonly string[];
 }
 
 type Change = Omit<Request, 'node'>;
@@ -39,7 +43,7 @@ export const STATE_READS = atEachNode('GET', [
   ...NAMES.map((name) => `health/service/${name}`),
 ]);
 
-export function listReads({ services, sessions }: State): Request[] {
+export function listReads({ services, sessions, registered, renamed }: State): Request[] {
   const names = [...NAMES, 'WEB', 'none'];
   const nodes = [...NODES, ...Object.keys(EXTERNAL_NODES), 'H1', 'none'];
   const queries = ['', '?tag=primary', '?tag=v1&tag=Primary', '?node-meta=Rack:h2'];
@@ -52,7 +56,7 @@ export function listReads({ services, sessions }: State): Request[] {
       ...queries.flatMap((query) => [`catalog/service/${name}${query}`, `health/service/${name}${query}`]),
       `health/service/${name}?passing`,
       `health/service/${name}?filter=Service.Meta.apiVersion==V2`,
-      `health/checks/${name}`,
+      `health/checks/${renamed.includes(name.toLowerCase()) ? 'none' : name}`,
       `agent/health/service/name/${name}`,
     ]),
     ...nodes.flatMap((node) => [`catalog/node/${node}`, `health/node/${node}`, `session/node/${node}`]),
@@ -60,8 +64,9 @@ export function listReads({ services, sessions }: State): Request[] {
     ...KEYS.flatMap((key) => [`kv/${encode(key)}`, `kv/${encode(key)}?raw`]),
     ...PREFIXES.flatMap((prefix) => ['recurse', 'keys', 'keys&separator=/'].map((query) => `kv/${prefix}?${query}`)),
   ];
+  const dnsNames = names.map((name) => (/[-_]/.test(name) && !registered.includes(name) ? 'none' : name));
   const dns = [
-    ...names.flatMap((name) => [
+    ...dnsNames.flatMap((name) => [
       ...['A', 'AAAA', 'SRV'].map((type) => `${type} ${name}.service.consul`),
       `A ${name}.service.${DATACENTER}.consul`,
       `SRV primary.${name}.service.consul`,
@@ -122,10 +127,7 @@ export class Requests {
       [2, () => ({ method: 'RESTART', path: '' })],
     ];
     const change = this.pick(weighted.flatMap(([weight, make]) => this.times(weight, () => make)))();
-    // Consul saves a TTL check's status only with a heartbeat.
-    const heartbeats = (change.method === 'RESTART' ? checks[node] : []).map(({ CheckID, Status, Output }) =>
-      put(`agent/check/update/${encode(String(CheckID))}`, { Status, Output }),
-    );
+    const heartbeats = change.method === 'RESTART' ? checks[node].map(heartbeatBeforeRestart) : [];
     return [...heartbeats, change].map((each) => ({ node, ...each }));
   }
 
@@ -165,13 +167,10 @@ export class Requests {
     return { ID, Name, ...this.#instance(node, ID ?? Name), ...checks };
   }
 
+  /** The notes record the initial status. */
   #check() {
-    return {
-      Name: this.#maybe('Is alive'),
-      Notes: this.#maybe('a note'),
-      TTL: '10h',
-      Status: this.pick([...STATUSES, undefined]),
-    };
+    const Status = this.pick([...STATUSES, undefined]);
+    return { Name: this.#maybe('Is alive'), Notes: Status, TTL: '10h', Status };
   }
 
   #registerService(node: NodeName): Change {
@@ -223,7 +222,11 @@ export class Requests {
   #file(node: NodeName): Change {
     const format = this.pick(['json', 'hcl']);
     const services = this.times(this.#random.int(3), (at) => this.#service(node, `${format}/File${at}`));
-    const check = this.#maybe({ ...this.#check(), Name: `${format} check`, service_id: services[0]?.ID });
+    const check = this.#maybe({
+      ...this.#check(),
+      Name: `Top-level ${services[0]?.ID ?? format}`,
+      service_id: services[0]?.ID,
+    });
     const config = toConfig({ ...(services.length === 1 ? { service: services[0] } : { services }), check }) as Fields;
     return {
       method: 'FILE',
@@ -268,6 +271,13 @@ export class Requests {
   #index(key: string): string | number {
     return this.pick([0, 1, `<index ${key}>`, `<index ${key}>`]);
   }
+}
+
+/** Consul restores a TTL check from its last heartbeat, or from its definition if that is part of a service in a file. */
+function heartbeatBeforeRestart({ CheckID, Notes, Status, Output }: Fields): Change {
+  const isInFile = /^(?:service:)?(?:json|hcl)\/[^+]+$/.test(String(CheckID));
+  const result = isInFile ? { Status: Notes || 'critical' } : { Status, Output };
+  return put(`agent/check/update/${encode(String(CheckID))}`, result);
 }
 
 /** Renames the API's fields to those of configuration files. */
