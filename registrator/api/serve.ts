@@ -13,6 +13,7 @@ import { WAITING_MAX, type Waits } from '../consul/waits.ts';
 import { endpoints } from '../operate/http.ts';
 import { serveApp } from '../operate/serve.ts';
 import { limitMostBodies } from './body.ts';
+import { Pacer } from './pacer.ts';
 import { Refusal } from './refusal.ts';
 import { serviceRoutes } from './routes.ts';
 
@@ -25,7 +26,7 @@ GET            /health, /ready, /metrics
 Consul API     /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
 `;
 
-/** Reads whose cost grows with the number of instances. The catalog's routes pace themselves. */
+/** Requests whose cost grows with the number of instances. The catalog's routes pace themselves. */
 const PACED = ['/services/*', '/sd/*', '/metrics', '/v1/agent/*'];
 
 export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
@@ -56,6 +57,9 @@ export function serveApi(
   app.use(limitMostBodies);
   app.route('/', guard);
   app.on('GET', PACED, (_context, next) => waits.pacer.turn().then(next));
+  // Heartbeats must not wait behind a flood of reads.
+  const writes = new Pacer();
+  app.on(['PUT', 'POST', 'DELETE'], PACED, (_context, next) => writes.turn().then(next));
   app.route('/', serviceRoutes(agent, sources.registrations));
   app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers }));
   app.route('/', endpoints(agent, { readers }));

@@ -44,8 +44,10 @@ function readRoutes({ services, waits }: AgentParts): Hono {
       const signal = clientGone(context);
       const endMs = performance.now() + readBlocking(context).waitMs;
       await waits.during(async () => {
-        while (!signal.aborted && performance.now() < endMs && view().ContentHash === hash)
+        while (!signal.aborted && performance.now() < endMs && view().ContentHash === hash) {
           await sleep(HASH_MS, signal);
+          await waits.pacer.turn();
+        }
       });
     }
     const found = view();

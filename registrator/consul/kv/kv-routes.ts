@@ -60,6 +60,7 @@ async function read(context: Context, parts: KvParts, shared: SharedReads): Prom
   if (wait.changed !== undefined) await access.check(context, [{ span, writes: false }]);
   const query: Query = { form, name, separator: given.separator ?? '', isPretty: 'pretty' in given };
   const { body, revision, modified } = await shared.read(JSON.stringify(query), wait, () => answerOf(query, parts));
+  await waits.pacer.turn();
   setIndex(context, modified ?? revision, modified === undefined ? wait.index : 0);
   if (body === undefined) return context.body(null, 404);
   return context.body(body, 200, form === 'raw' ? RAW_HEADERS : JSON_HEADERS);

@@ -1,6 +1,7 @@
 /** The catalog routes on an in-memory store that delivers each write before it returns. */
 import { setImmediate } from 'node:timers/promises';
 import type { WatchItem } from '../../../client/api.ts';
+import type { CatalogStorage } from '../../../client/holds/catalog-storage.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
@@ -27,11 +28,20 @@ export const liveness = (node: string, isAlive: boolean): Write => [
   isAlive ? 1 : undefined,
 ];
 
-export async function startFakeFleet({ mayReadNodes = true } = {}) {
+export interface FleetOptions {
+  readonly mayReadNodes?: boolean;
+  readonly isReachable?: boolean;
+  readonly storage?: CatalogStorage;
+}
+
+export async function startFakeFleet({ mayReadNodes = true, isReachable = true, storage }: FleetOptions = {}) {
   let revision = 1;
   const watches = new Map<string, (item?: WatchItem) => void>();
   const client: MirrorClient = {
-    range: async () => ({ header: { ...defaults(ResponseHeader), revision }, kvs: [], more: false, count: 0 }),
+    async range() {
+      if (!isReachable) throw rosterError('NoLeader');
+      return { header: { ...defaults(ResponseHeader), revision }, kvs: [], more: false, count: 0 };
+    },
     async *watch(key, { signal } = {}) {
       const prefix = Buffer.from(key as Uint8Array).toString();
       signal?.addEventListener('abort', () => watches.get(prefix)?.());
@@ -42,7 +52,7 @@ export async function startFakeFleet({ mayReadNodes = true } = {}) {
     },
   };
   const denying = { ...client, range: () => Promise.reject(rosterError('PermissionDenied')) };
-  const catalog = new Catalog(client, '/catalog/', silentLogger, { hold: { probe: false } });
+  const catalog = new Catalog(client, '/catalog/', silentLogger, { hold: { probe: false, storage } });
   const local = new LocalNode('self', { meta: { rack: 'a' }, isServer: true }, () => '10.0.0.1');
   const nodes = new NodeDirectory(catalog, { client: mayReadNodes ? client : denying, local });
   const app = catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { checkLocal: async () => {} } });

@@ -1,12 +1,16 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { catalogFile } from '../../../client/holds/catalog-storage.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
-import { agentRecord, LEASE, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
+import { agentRecord, type FleetOptions, LEASE, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
 
 const WEB: Write = ['/catalog/web/h2:web:80', { ip: '172.17.0.2', port: 80 }];
 const H2 = [agentRecord('h2', { address: '10.0.0.2', meta: { rack: 'b' } }), liveness('h2', true)];
 const serf = (Status: string) => ({ CheckID: 'serfHealth', Status });
 
-async function start(options?: { mayReadNodes: boolean }) {
+async function start(options?: FleetOptions) {
   const fleet = await startFakeFleet(options);
   onTestFinished(fleet.close);
   return { ...fleet, read: async (path: string) => (await fleet.get(path)).body };
@@ -43,6 +47,17 @@ it('knows its own node and those of instances without permission on the node rec
   expect(await read('catalog/nodes')).toMatchObject([{ Address: '172.17.0.2' }, { Meta: { rack: 'a' } }]);
   expect(await read('catalog/services')).toEqual({ consul: [], web: [] });
   expect(catalog.freshness?.state).toBe('current');
+});
+
+it('answers from the saved catalog while the store is unreachable', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-nodes-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const storage = catalogFile(join(directory, 'catalog.json'));
+  const first = await startFakeFleet({ storage });
+  await first.write(...H2, WEB);
+  await first.close();
+  const { read } = await start({ storage, isReachable: false });
+  expect(await read('health/service/web?passing')).toMatchObject([{ Node: { Node: 'h2' } }]);
 });
 
 it('applies node checks to the service consul, and omits warnings from ?passing', async () => {
