@@ -9,6 +9,7 @@ import { NAMES, type State } from './requests.ts';
 import { type Fields, identityOf, isObject, type Request, Side } from './side.ts';
 
 const CONVERGENCE_MS = 1_000 * setting('ROSTER_CONSUL_WAIT', 40);
+const CONCURRENT_READS = 16;
 /** Limit on the mismatches in an error message. */
 const REPORTED_MAX = 25;
 
@@ -35,7 +36,10 @@ export class Comparison {
     let deadline: number | undefined;
     for (let pending = reads; pending.length > 0; ) {
       const mismatches: Mismatch[] = [];
-      for (const read of pending) mismatches.push(...(await this.#compare(read)));
+      for (let at = 0; at < pending.length; at += CONCURRENT_READS) {
+        const batch = pending.slice(at, at + CONCURRENT_READS).map((read) => this.#compare(read));
+        mismatches.push(...(await Promise.all(batch)).flat());
+      }
       if (mismatches.length === 0) return;
       deadline ??= performance.now() + CONVERGENCE_MS;
       if (performance.now() > deadline) throw this.#failure(mismatches);
