@@ -31,7 +31,8 @@ beforeAll(async () => {
   stateDir = await mkdtemp(join(tmpdir(), 'roster-host-checks-'));
   [agent, other] = await Promise.all([start({ stateDir }), start({ hostname: 'h2' })]);
   await Promise.all([agent.agent.ready, other.agent.ready]);
-  for (const one of [agent, other]) await one.ask('PUT', '/v1/agent/service/register', { Name: 'web', Port: 80 });
+  const web = { Name: 'web', Port: 80, Check: { TTL: '1h', Status: 'passing' } };
+  for (const one of [agent, other]) await one.ask('PUT', '/v1/agent/service/register', web);
   await eventually('both are registered', async () => (await find('service/web')).length === 2);
 });
 afterAll(async () => {
@@ -61,7 +62,7 @@ it('a critical check takes the services of its host out of use, for all readers'
 
   expect((await put('check/fail/disk?note=full')).status).toBe(200);
   await expect.poll(() => nodes('service/web?passing')).toEqual(['h2']);
-  expect(await find('state/critical')).toMatchObject([{ Node: 'h1', CheckID: 'disk', Output: 'full' }]);
+  await expect.poll(() => find('state/critical')).toMatchObject([{ Node: 'h1', CheckID: 'disk', Output: 'full' }]);
   expect(await find('checks/web')).toMatchObject([{ Status: 'passing' }, { Status: 'passing' }]);
   await expect.poll(addresses).toEqual(['/services/web/h2:web:80']);
   expect((await agent.ask('GET', '/v1/agent/health/service/name/web?format=text')).text).toBe('critical');
@@ -76,7 +77,7 @@ it('a critical check takes the services of its host out of use, for all readers'
 
   expect((await put('check/deregister/disk')).status).toBe(200);
   await expect.poll(() => nodes('service/web?passing')).toEqual(['h1', 'h2']);
-  expect(await find('node/h1')).toHaveLength(2);
+  await expect.poll(() => find('node/h1')).toHaveLength(2);
 });
 
 it('checks and maintenance of the host survive a restart of the agent', async () => {
