@@ -111,7 +111,9 @@ describe('host names', () => {
 
   it('follow DNS, and keep their address during round robin and outages', async () => {
     vi.useFakeTimers();
-    onTestFinished(() => void vi.useRealTimers());
+    onTestFinished(() => {
+      vi.useRealTimers();
+    });
     let fail = (_: string[]) => {};
     let answer = new Promise<string[]>((resolve) => (fail = resolve));
     const { service } = register({ Address: 'db.example' });
@@ -151,7 +153,9 @@ it('validate lists what will not work, without secrets', async () => {
   };
   for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text);
   let output = '';
-  const write = (text: string) => void (output = text.replaceAll(`${directory}/`, ''));
+  const write = (text: string) => {
+    output = text.replaceAll(`${directory}/`, '');
+  };
   expect(await runValidate(directory, undefined, { write })).toBe(1);
   expect(output.split('\n')).toEqual([
     'a.hcl',
