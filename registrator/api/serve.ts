@@ -1,5 +1,5 @@
 /** Serves the agent's API, on TCP ports and unix sockets. */
-import { Hono } from 'hono';
+import { Hono, type MiddlewareHandler } from 'hono';
 import type { Readers } from '../../client/mirror/report.ts';
 import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
@@ -56,10 +56,9 @@ export function serveApi(
   app.use(provideDatacenter(datacenter));
   app.use(limitMostBodies);
   app.route('/', guard);
-  app.on('GET', PACED, (_context, next) => waits.pacer.turn().then(next));
+  app.on('GET', PACED, paceWith(waits.pacer));
   // Heartbeats must not wait behind a flood of reads.
-  const writes = new Pacer();
-  app.on(['PUT', 'POST', 'DELETE'], PACED, (_context, next) => writes.turn().then(next));
+  app.on(['PUT', 'POST', 'DELETE'], PACED, paceWith(new Pacer()));
   app.route('/', serviceRoutes(agent, sources.registrations));
   app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers }));
   app.route('/', endpoints(agent, { readers }));
@@ -71,4 +70,11 @@ export function serveApi(
     return context.text(`unknown endpoint: ${method} ${path}; GET / lists the available endpoints\n`, 404);
   });
   return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
+}
+
+function paceWith(pacer: Pacer): MiddlewareHandler {
+  return async (_context, next) => {
+    await pacer.turn();
+    await next();
+  };
 }
