@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../client/api.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
@@ -6,7 +7,7 @@ import { HEARTBEAT_INTERVAL_MS } from '../../../client/watch/watch.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { aborted, sleep } from '../../../lib/host/wait.ts';
 import { CHANGES_MAX, Changes } from '../../../registrator/consul/kv/changes.ts';
 import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/consul/kv/watchdog.ts';
 import { WAITING_MAX, Waits } from '../../../registrator/consul/waits.ts';
@@ -36,6 +37,31 @@ it('returns at once for changes that are no longer remembered', async () => {
   expect(await after('/kv/old', 2, 60_000)).toBe(revisions + 1);
   expect(await after('/kv/old', revisions, 1)).toBeUndefined();
   await changes.close();
+});
+
+it('wakes exactly the queries that a revision affects', async () => {
+  const key = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 3 });
+  const span = fc.record({ key, isPrefix: fc.boolean() });
+  const property = fc.asyncProperty(fc.array(key, { minLength: 1 }), fc.array(span), async (keys, spans) => {
+    const events = keys.map((name) => ({ type: 0, kv: { key: name, value: new Uint8Array() } }));
+    const client = {
+      range: async () => ({ header: { revision: 1 }, kvs: [] }),
+      async *watch(_root: string, { signal }: { signal: AbortSignal }) {
+        yield { kind: 'events', revision: 2, events };
+        await aborted(signal);
+      },
+    } as unknown as KeyCalls;
+    const changes = new Changes(client, '', 'consul-kv', silentLogger);
+    const { signal } = new AbortController();
+    const queries = spans.map((one) => changes.after(one, 1, 60_000, signal));
+    await changes.after({ key: '', isPrefix: true }, 1, 60_000, signal);
+    await changes.close();
+    const affected = spans.map((one) =>
+      keys.some((name) => (one.isPrefix ? name.startsWith(one.key) : name === one.key)),
+    );
+    expect((await Promise.all(queries)).map(Boolean)).toEqual(affected);
+  });
+  await fc.assert(property);
 });
 
 describe('a waiting query', () => {
