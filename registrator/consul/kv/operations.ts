@@ -103,7 +103,8 @@ export class Draft {
   put(key: string, wanted: Pick<Entry, 'value' | 'state'>): Entry {
     const before = this.peek(key);
     if (before !== undefined && isEqual(before, wanted)) return before;
-    const entry = { ...wanted, created: before?.created, modified: undefined };
+    // The store never sees a deletion that the same transaction overwrites.
+    const entry = { ...wanted, created: this.#base.entry(key)?.created, modified: undefined };
     this.changed.set(key, entry);
     return entry;
   }

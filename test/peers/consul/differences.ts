@@ -133,6 +133,7 @@ export const DIFFERENCES: readonly Difference[] = [
     explains: at(/^GET kv|^PUT txn/, /\.LockIndex$/, ({ consul, roster }) => Number(roster) > Number(consul)),
   },
   { topic: 'Transactions', reason: 'agents own the catalog; here, all operations are on keys' },
+  { topic: 'CreateIndex', reason: 'the store changes a key once per revision; here, deletions come last' },
   { topic: 'Double slashes', reason: 'a redirect turns the PUT of many clients into a GET; see kv-scripts.ts' },
   { topic: 'DNS names', reason: '0.2.0 equates order_db and order-db; here, each is resolved only while registered' },
   { topic: 'DNS records', reason: 'resolvers may cache them briefly', explains: at(/^DNS/, /\.ttl$/, values(0, 1)) },

@@ -116,14 +116,7 @@ export class Requests {
       [8, () => this.#createSession(check)],
       [4, () => put(`session/${this.pick(['renew', 'destroy'])}/${session()}`)],
       [15, () => this.#kv(session())],
-      [
-        10,
-        () =>
-          put(
-            'txn',
-            this.times(1 + this.#random.int(3), () => ({ KV: this.#txnOperation(session()) })),
-          ),
-      ],
+      [10, () => this.#txn(session)],
       [2, () => ({ method: 'RESTART', path: '' })],
     ];
     const change = this.pick(weighted.flatMap(([weight, make]) => this.times(weight, () => make)))();
@@ -262,7 +255,14 @@ export class Requests {
     return put(`${path}?${mode}${this.#maybe('&flags=7', '&flags=3304740253564472344') ?? ''}`, this.#serial++);
   }
 
-  #txnOperation(Session: string): object {
+  /** Deletions come last, so that no key is recreated. */
+  #txn(session: () => string): Change {
+    const operations = this.times(1 + this.#random.int(3), () => ({ KV: this.#txnOperation(session()) }));
+    operations.sort((a, b) => Number(a.KV.Verb.startsWith('delete')) - Number(b.KV.Verb.startsWith('delete')));
+    return put('txn', operations);
+  }
+
+  #txnOperation(Session: string) {
     const Verb = this.pick(TXN_VERBS);
     const Key = this.pick(Verb.endsWith('-tree') ? PREFIXES : KEYS);
     return { Verb, Key, Session, Value: btoa(`\xff${this.#serial++}`), Flags: this.#maybe(7), Index: this.#index(Key) };
