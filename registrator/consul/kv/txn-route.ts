@@ -59,7 +59,8 @@ async function readOperations({ req }: Context, root: string): Promise<Operation
     throw new Refusal(413, `Transaction contains too many operations (${body.length} > ${OPERATIONS_MAX})`);
   }
   return body.map((one: unknown) => {
-    const [kind, fields] = Object.entries(Object(one) as object)[0] ?? [];
+    // The Go client sends the other kinds as null.
+    const [kind, fields] = Object.entries(Object(one) as object).find(([, value]) => value !== null) ?? [];
     if (kind?.toLowerCase() !== 'kv') {
       throw refuse(`${kind ?? 'an empty operation'} is not supported; only KV operations are supported`);
     }

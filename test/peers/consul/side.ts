@@ -111,7 +111,7 @@ export class Side {
 
 /** Identifies a node, instance, check or session within a list. */
 export function identityOf(item: unknown): string {
-  if (!isObject(item)) return String(item ?? '');
+  if (!isObject(item)) return typeof item === 'string' ? item : '';
   const { Node, Service, CheckID, ServiceID, ID, Name } = item;
   return [Node, Service, CheckID ?? ServiceID ?? ID ?? Name].map(identityOf).join(' ').trim();
 }
@@ -141,7 +141,7 @@ function recordSet(answers: readonly DnsRecord[], additionals: readonly DnsRecor
   const entries = answers.flatMap((record): [string, Fields][] => {
     if (record.type === 'OPT') return [];
     const { name, type, data, ttl } = record;
-    if (type !== 'SRV') return [[`${type} ${data}`, { name, ttl }]];
+    if (type !== 'SRV') return [[`${type} ${JSON.stringify(data)}`, { name, ttl }]];
     const { priority, weight, port, target } = data;
     const address = target.endsWith('.consul') ? glue.get(target) : target;
     return [[`SRV ${priority} ${weight} ${port} ${address}`, { name, ttl, target }]];

@@ -279,3 +279,8 @@ describe("the rights of callers of Consul's KV store", () => {
     }
   });
 });
+
+it('names an unsupported transaction operation from the Go client', async () => {
+  const answer = await (await start()).ask('PUT', '/v1/txn', [{ KV: null, Node: { Verb: 'get' } }]);
+  expect(answer).toEqual({ status: 400, text: expect.stringContaining('Node is not supported') });
+});
