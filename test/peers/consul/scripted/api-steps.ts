@@ -58,7 +58,7 @@ export const STEPS: readonly Step[] = [
   inOwnWords(put('agent/service/register', ''), 'no body'),
   inOwnWords(put('agent/service/register', '[]'), 'expected an object'),
   inOwnWords(register({ Name: 'a', Check: { Name: 'x' } }), 'expected exactly one of'),
-  inOwnWords(register({ Name: 'a', Check: { TTL: 'x' } }), 'invalid duration'),
+  inOwnWords(register({ Name: 'a', Check: { TTL: 'x' } }), 'ttl: invalid duration'),
   inOwnWords(register({ Name: 'a', Check: { TTL: '1m', Status: 'good' } }), "'passing', 'warning' or 'critical'"),
   inOwnWords(register({ Name: 'a', Kind: 'connect-proxy' }), 'does not provide a service mesh'),
   differing(register({ Name: 'a', Port: 70_000 }), 'no program could connect', {
