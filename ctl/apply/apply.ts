@@ -2,12 +2,14 @@
  * apply: makes the keys of a prefix equal to the files of a folder, for example of a git repository. Changes only what
  * nobody else has changed, and deletes only what it has written itself.
  */
+
 import type { Command } from 'commander';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { toEntry } from '../../client/model-store.ts';
 import { readPages } from '../../client/pages.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
+import { createConflictTest } from '../../model/config/document.ts';
 import { APPLY_PREFIX } from '../../model/prefixes.ts';
 import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../model/releases/plan.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -27,10 +29,10 @@ import { DIFFERS, plural, type ShowFlags, showPlan, writeChanges } from '../stat
 import { integer } from '../v3/numbers.ts';
 import { showConflicts } from './conflicts.ts';
 import { type Decision, decide } from './decide.ts';
-import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
+import { addMappingFlags, isLossless, type MappingFlags, readPairs } from './mapping.ts';
 import { Ownership } from './ownership.ts';
 
-interface ApplyFlags extends FolderFlags, ShowFlags, AutoPromoteFlags {
+interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags {
   prefix: string;
   name: string;
   plan?: boolean;
@@ -59,7 +61,7 @@ export function addApplyCommand(program: Command, context: Context): void {
     'name to track this directory under, when several directories share a prefix',
     'default',
   );
-  folderFlags(command)
+  addMappingFlags(command)
     .option('--all', 'show all changes instead of the first 50')
     .option('--keys-only', 'hide values, which may contain secrets')
     .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
@@ -74,7 +76,8 @@ result is published as a release (see rosterctl config publish --help).
 Examples:
   $ rosterctl apply config/prod --prefix /config/prod/ --plan
   $ rosterctl apply config/prod --prefix /config/prod/ --prune -m "New ports"
-  $ rosterctl apply values.yaml --flatten --prefix /config/web/`,
+  $ rosterctl apply values.yaml --lossless --prefix /config/web/
+  $ rosterctl apply config-repo --spring --prefix /config/`,
     )
     .action((args: string[], flags: ApplyFlags) => apply(context, args, flags));
 }
@@ -87,7 +90,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   }
   checkCanaryFlags(context, flags);
   const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
-  const wanted = await readFolder(args[0]!, prefix, flags);
+  const wanted = await readPairs(context, args[0]!, prefix, flags);
   const reserved = wanted.find(({ key }) => key.startsWith(APPLY_PREFIX));
   if (reserved !== undefined) {
     throw new CommandError(
@@ -189,7 +192,7 @@ async function decisionOf(
   prefix: ByteString,
   wanted: readonly Wanted[],
   ownership: Ownership,
-  { prune, force }: ApplyFlags,
+  flags: ApplyFlags,
 ): Promise<Decision> {
   const range = prefixRange(fromByteString(prefix));
   const { header } = await context.client.range({ ...range, count_only: true }, context.call);
@@ -200,7 +203,8 @@ async function decisionOf(
   for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
     for (const pair of kvs) if (concerned.has(pair.key)) present.set(pair.key, pair);
   }
-  return decide({ wanted, present, owned, ownership, prune: prune === true, force: force === true });
+  const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(wanted) : () => flags.prune === true;
+  return decide({ wanted, present, owned, ownership, isPruned, force: flags.force === true });
 }
 
 function notesOf({ changes, left, foreign }: Decision, whole: boolean): string[] {

@@ -26,12 +26,13 @@ export interface Situation {
   present: ReadonlyMap<ByteString, KeyValue>;
   owned: ReadonlyMap<ByteString, Owned>;
   ownership: Ownership;
-  prune: boolean;
+  /** Whether to delete a key that is no longer wanted. */
+  isPruned: (pair: KeyValue) => boolean;
   /** Makes changes of conflicts. */
   force: boolean;
 }
 
-export function decide({ wanted, present, owned, ownership, prune, force }: Situation): Decision {
+export function decide({ wanted, present, owned, ownership, isPruned, force }: Situation): Decision {
   const decision: Decision = { changes: [], conflicts: [], records: [], unchanged: 0, left: 0, foreign: 0 };
   const add = (change: Change, why: string | undefined) => {
     if (why === undefined || force) decision.changes.push(change);
@@ -53,7 +54,7 @@ export function decide({ wanted, present, owned, ownership, prune, force }: Situ
   for (const [key, record] of owned) {
     if (inFolder.has(key)) continue;
     const before = present.get(key);
-    if (before !== undefined && !prune) decision.left++;
+    if (before !== undefined && !isPruned(before)) decision.left++;
     else if (before !== undefined && record.written) {
       add({ key, before, after: undefined }, conflictOf(before, record));
     } else {

@@ -18,9 +18,9 @@ import { widthOf } from '../state/plan.ts';
 import { textPrefix } from '../v3/key-range.ts';
 import { integer } from '../v3/numbers.ts';
 import { diffRevisions } from './diff-revisions.ts';
-import { type FolderFlags, folderFlags, readFolder } from './folder.ts';
+import { addMappingFlags, type MappingFlags, readPairs } from './mapping.ts';
 
-interface DiffFlags extends FolderFlags {
+interface DiffFlags extends MappingFlags {
   rev1: number;
   rev2: number;
   dir?: string;
@@ -42,7 +42,7 @@ export function addDiffCommand(program: Command, context: Context): void {
     .option('--rev2 <n>', 'revision of the second prefix; 0 for the latest', integer('rev2'), 0)
     .option('--dir <directory>', 'compare with a directory; files map to keys as in rosterctl apply')
     .option('--at <time>', 'read the first prefix as of this time, such as "yesterday 18:00" or "2h ago"');
-  folderFlags(command)
+  addMappingFlags(command)
     .option('--own', "include Roster's internal keys when comparing a single prefix")
     .option('--keys-only', 'hide values, which may contain secrets')
     .option(
@@ -114,7 +114,7 @@ async function sidesOf(
     return { name: `${byteStringToText(release.prefix)}@${release.number}`, pairs: once(pairs) };
   };
   if (dir !== undefined) {
-    const pairs = await readFolder(dir, '', flags);
+    const pairs = await readPairs(context, dir, '', flags);
     return { left: await sideOf(args[0]!, rev1), right: { name: dir, pairs: once(pairs) } };
   }
   if (args.length === 2) return { left: await sideOf(args[0]!, rev1), right: asWanted(await sideOf(args[1]!, rev2)) };

@@ -1,9 +1,10 @@
-/** Reads the file of a JSON Schema, as JSON or YAML. */
+/** Reads the file of a JSON Schema, as JSON with comments, YAML or TOML. */
 import { createReadStream } from 'node:fs';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { formatOf } from '../../lib/formats/format-of.ts';
-import { parseJson } from '../../lib/formats/json.ts';
+import { documentFormatOf } from '../../lib/formats/documents/format.ts';
+import { parseJsonWithComments } from '../../lib/formats/documents/json.ts';
 import { Schema } from '../../lib/formats/schema/schema.ts';
+import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../model/schemas/schema.ts';
@@ -26,8 +27,7 @@ export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Sc
     if (bytes === undefined) throw new Error(TOO_LARGE);
     const source = decodeText(bytes);
     if (source.trim() === '') throw new Error('the file is empty');
-    const isJson = formatOf(file) === 'json' || source.trimStart().startsWith('{');
-    const data = isJson ? parseJson(source) : [...parseYaml(source)][0]?.data;
+    const data = parse(file, source);
     const forms = [JSON.stringify(data ?? null, undefined, 2), JSON.stringify(data ?? null)];
     const text = forms.find((form) => Buffer.byteLength(form) <= SCHEMA_BYTES_MAX);
     if (text === undefined) throw new Error(TOO_LARGE);
@@ -36,6 +36,15 @@ export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Sc
     const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error);
     throw new CommandError(`${file === '-' ? 'standard input' : file}: ${cause}`, Exit.INVALID_INPUT);
   }
+}
+
+function parse(file: string, source: string): unknown {
+  const format = documentFormatOf(file);
+  if (format === 'toml') return parseToml(source);
+  if (format === 'json' || /^\s*[{/]/.test(source)) return parseJsonWithComments(source);
+  const [first, second] = [...parseYaml(source)].filter(({ data }) => data !== null);
+  if (second !== undefined) throw new Error(`a schema is a single document, but another starts at line ${second.line}`);
+  return first?.data;
 }
 
 /** A file of values is a valid schema, too, and would allow everything. */

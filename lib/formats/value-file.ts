@@ -17,9 +17,17 @@ const CONFD_YAML: YamlOptions = {
   intAsBigInt: true,
   duplicates: 'last',
   customTags: (tags) =>
-    tags.filter(
-      (tag) => typeof tag === 'string' || (tag.format !== 'TIME' && tag.tag !== 'tag:yaml.org,2002:timestamp'),
-    ),
+    tags
+      .filter((tag) => typeof tag === 'string' || (tag.format !== 'TIME' && tag.tag !== 'tag:yaml.org,2002:timestamp'))
+      .map((tag) => {
+        if (typeof tag === 'string' || tag.collection !== undefined || !tag.tag.endsWith(':float')) return tag;
+        // The package's patterns also match `.`, `e2` and `12e4567`, which confd reads as strings.
+        const resolve: typeof tag.resolve = (text, ...rest) =>
+          /inf|nan/i.test(text) || Number.isFinite(Number(text.replaceAll('_', '')))
+            ? tag.resolve(text, ...rest)
+            : text;
+        return { ...tag, resolve };
+      }),
 };
 
 /** Like confd, reads only the first document. */

@@ -15,11 +15,15 @@ export interface YamlOptions extends SchemaOptions, Pick<ParseOptions, 'intAsBig
   readonly version?: '1.1' | '1.2';
   /** Which value a map has if a name appears twice; by default, that is an error. */
   readonly duplicates?: 'last';
+  /** Rejects what JSON cannot express: custom tags, and keys that are not scalars. */
+  readonly isPlainData?: boolean;
 }
 
 export interface YamlDocument {
   /** Maps are objects, whose names keep the text of the file: `on` and `010` are no boolean and no number. */
   readonly data: unknown;
+  /** Where the content starts. */
+  readonly line: number;
   /** The line of a name in the file. `path` has the names of the maps around it, and the name itself. */
   lineOf(path: readonly string[]): number;
 }
@@ -28,15 +32,18 @@ const offsetOf = (node: Node | null | undefined): number => node?.range?.[0] ?? 
 
 /** Reads the documents one by one; a text without content has none. Throws {@link FormatError}. */
 export function* parseYaml(text: string, options: YamlOptions = {}): Generator<YamlDocument, void> {
-  const { duplicates, ...schema } = options;
+  const { duplicates, isPlainData = false, ...schema } = options;
   // The package's own check for duplicates takes quadratic time.
   const composer = new (loadYaml().Composer)({ ...schema, uniqueKeys: false, logLevel: 'error' });
   for (const document of composer.compose(tokensOf(text))) {
     const [error] = document.errors;
     if (error !== undefined) throw new FormatError(error.message, text, error.pos[0]);
-    new Checks(text, duplicates !== 'last').measure(document.contents);
+    new Checks(text, duplicates !== 'last', isPlainData).measure(document.contents);
     yield {
       data: dataOf(document, text),
+      get line() {
+        return lineAt(text, offsetOf(document.contents));
+      },
       lineOf: (path) => lineAt(text, offsetOf(nameAt(document.contents, path))),
     };
   }
@@ -89,11 +96,13 @@ class Checks {
   readonly #yaml = loadYaml();
   readonly #text: string;
   readonly #uniqueNames: boolean;
+  readonly #isPlainData: boolean;
   /** An anchor is missing until the end of its own content. */
   readonly #anchors = new Map<string, { readonly node: Anchored; readonly extent: Extent }>();
   #aliased = 0;
 
-  constructor(text: string, uniqueNames: boolean) {
+  constructor(text: string, uniqueNames: boolean, isPlainData: boolean) {
+    this.#isPlainData = isPlainData;
     this.#text = text;
     this.#uniqueNames = uniqueNames;
   }
@@ -101,6 +110,7 @@ class Checks {
   measure(node: Node | null): Extent {
     if (node === null) return SCALAR;
     if (this.#yaml.isAlias(node)) return this.#alias(node);
+    if (this.#isPlainData) this.#checkPlain(node);
     const anchored = node as Anchored;
     const { anchor } = anchored;
     if (anchor !== undefined) this.#anchors.delete(anchor);
@@ -108,6 +118,15 @@ class Checks {
     if (extent.depth > DEPTH_MAX) throw tooDeep(this.#text, offsetOf(node));
     if (anchor !== undefined) this.#anchors.set(anchor, { node: anchored, extent });
     return extent;
+  }
+
+  #checkPlain(node: Node): void {
+    if (node.tag !== undefined && !/^(?:!|tag:yaml\.org,2002:(?:str|int|float|bool|null|map|seq))$/.test(node.tag)) {
+      throw this.#fault(`the tag ${node.tag} is not supported; put the value in quotes`, node);
+    }
+    if (this.#yaml.isScalar(node) && /\p{Surrogate}/u.test(node.source ?? '')) {
+      throw this.#fault('a string contains an unpaired surrogate', node);
+    }
   }
 
   #alias(alias: Alias): Extent {
@@ -140,6 +159,7 @@ class Checks {
       add(this.measure(item.key));
       add(this.measure(item.value));
       if (this.#yaml.isScalar(item.key)) this.#name(item.key, names);
+      else if (this.#isPlainData) throw this.#fault('a key must be a scalar; put it in quotes', item.key);
     }
     return { depth: depth + 1, size };
   }
@@ -148,7 +168,7 @@ class Checks {
   #name(key: Scalar, names: Set<string>): void {
     // The value is a symbol for `<<`, which merges another map and may be repeated.
     if (typeof key.value === 'symbol') return;
-    const name = typeof key.value === 'string' ? key.value : (key.source ?? '');
+    const name = key.source ?? '';
     key.value = name;
     // Somebody wanted to indent the name, or to write a space after it.
     const hidden = key.type === 'PLAIN' ? invisibleCharacters(name) : [];

@@ -1,0 +1,42 @@
+/** Reads a configuration file without losing or changing a value. */
+import { isUtf8 } from 'node:buffer';
+import { decodeText } from '../../../core/util/decode-text.ts';
+import { FormatError } from '../format-error.ts';
+import type { DocumentNode, SourceDocument } from './document.ts';
+import { readEnvDocuments } from './env.ts';
+import type { DocumentFormat } from './format.ts';
+import { readJsonDocuments } from './json.ts';
+import { readPropertiesDocuments } from './properties.ts';
+import { readTomlDocuments } from './toml.ts';
+import { readYamlDocuments } from './yaml.ts';
+
+const READERS = {
+  env: readEnvDocuments,
+  json: readJsonDocuments,
+  properties: readPropertiesDocuments,
+  toml: readTomlDocuments,
+  yaml: readYamlDocuments,
+};
+
+/** Omits empty documents. Throws an error that names the line, to which the caller adds the file. */
+export function readDocuments(format: DocumentFormat, bytes: Uint8Array, isSpring = false): SourceDocument[] {
+  const isCodePage = !isUtf8(bytes) && !bytes.includes(0);
+  // Java's own encoding for properties is ISO 8859-1. Its control characters suggest another code page.
+  const isLatin1 = isCodePage && format === 'properties' && !bytes.some((byte) => byte >= 0x80 && byte < 0xa0);
+  const text = (isLatin1 ? Buffer.from(bytes).toString('latin1') : decodeText(bytes)).replaceAll('\r\n', '\n');
+  const documents = READERS[format](text, isSpring).filter(({ root }) =>
+    root instanceof Map ? root.size > 0 : root !== null,
+  );
+  for (const { root, line } of documents) {
+    if (typeof root === 'string') throw new Error(`expected a map or a list at line ${line}`);
+    // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
+    if (isCodePage && isDamaged(root))
+      throw new FormatError('invalid UTF-8; save the file as UTF-8', text, text.indexOf('\ufffd'));
+  }
+  return documents;
+}
+
+function isDamaged(node: DocumentNode): boolean {
+  if (node === null || typeof node === 'string') return node?.includes('\ufffd') === true;
+  return [...node].some(isDamaged);
+}

@@ -1,0 +1,61 @@
+/** Reads every document of a YAML file. */
+import { parseYaml, type YamlOptions } from '../yaml.ts';
+import type { DocumentNode, SourceDocument } from './document.ts';
+
+const AS_WRITTEN = { schema: 'failsafe', merge: true, isPlainData: true, customTags: ['null'] } satisfies YamlOptions;
+
+const implicit = (name: string, test: RegExp, resolve: (text: string) => string) => ({
+  tag: `tag:yaml.org,2002:${name}`,
+  default: true,
+  test,
+  resolve,
+});
+
+/** The values that a Spring application gets from SnakeYAML: `off` is `false`, `010` is `8`, and `1.10` is `1.1`. */
+const AS_IN_SPRING: YamlOptions = {
+  ...AS_WRITTEN,
+  customTags: [
+    'null',
+    implicit('bool', /^(?:[Yy]es|YES|[Tt]rue|TRUE|[Oo]n|ON)$/, () => 'true'),
+    implicit('bool', /^(?:[Nn]o|NO|[Ff]alse|FALSE|[Oo]ff|OFF)$/, () => 'false'),
+    implicit(
+      'int',
+      /^[-+]?(?:0b_*[01][01_]*|0_*[0-7][0-7_]*|0|[1-9][\d_]*(?::[0-5]?\d)*|0x_*[\da-fA-F][\da-fA-F_]*)$/,
+      formatInteger,
+    ),
+    implicit(
+      'float',
+      /^[-+]?(?:(?:\d[\d_]*\.[\d_]*|\._*\d[\d_]*)(?:[eE][-+]?\d+)?|\d[\d_]*[eE][-+]?\d+)$/,
+      formatDouble,
+    ),
+  ],
+};
+
+/** @throws FormatError */
+export function readYamlDocuments(text: string, isSpring: boolean): SourceDocument[] {
+  return Array.from(parseYaml(text, isSpring ? AS_IN_SPRING : AS_WRITTEN), ({ data, line }) => ({
+    root: convert(data),
+    line,
+  }));
+}
+
+function convert(data: unknown): DocumentNode {
+  if (data === null || typeof data === 'string') return data;
+  if (Array.isArray(data)) return data.map(convert);
+  return new Map(Object.entries(data as object).map(([name, child]) => [name, convert(child)]));
+}
+
+function formatInteger(text: string): string {
+  const digits = text.replace(/[-+_]/g, '').replace(/^0(?=\d)/, '0o');
+  const magnitude = digits.split(':').reduce((sum, part) => sum * 60n + BigInt(part), 0n);
+  return String(text.startsWith('-') ? -magnitude : magnitude);
+}
+
+/** Like Java's `Double.toString`, except that an overflow, such as the commit `12e4567`, keeps its text. */
+function formatDouble(text: string): string {
+  const value = Number(text.replaceAll('_', ''));
+  if (!Number.isFinite(value)) return text;
+  const isDecimal = value === 0 || (Math.abs(value) >= 1e-3 && Math.abs(value) < 1e7);
+  const written = isDecimal ? String(value) : value.toExponential().replace(/e\+?/, 'E');
+  return written.includes('.') ? written : written.replace(/\d+/, '$&.0');
+}

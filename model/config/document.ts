@@ -1,0 +1,62 @@
+/** The lossless mapping from a document to keys. See key-path.ts for their syntax. */
+import { formatKey, isIndexStep, type KeyPath, parseKey, parsePropertyName, type Step, toStep } from './key-path.ts';
+
+/** A number or boolean is the text with which it was written. */
+export type DocumentNode = string | null | DocumentNode[] | Map<string, DocumentNode>;
+
+export interface Entry extends KeyPath {
+  /** Empty for a marker. */
+  readonly value: string;
+}
+
+/** `names`: whether `a.b[0]` is one name, or a path as in Java properties and Spring. */
+export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Entry[] {
+  const entries: Entry[] = [];
+  const visit = (node: DocumentNode, steps: readonly Step[]): void => {
+    if (typeof node === 'string') entries.push({ steps, value: node });
+    else if (node === null) entries.push({ steps, marker: 'null', value: '' });
+    else if (Array.isArray(node)) {
+      entries.push({ steps, marker: 'list', value: '' });
+      for (const [index, item] of node.entries()) visit(item, [...steps, { name: `${index}`, form: 'plain' }]);
+    } else if (node.size === 0) entries.push({ steps, marker: 'map', value: '' });
+    else
+      for (const [name, child] of node)
+        visit(child, names === 'literal' ? [...steps, toStep(name)] : extend(steps, name));
+  };
+  const extend = (parent: readonly Step[], name: string): Step[] => {
+    const steps = [...parent];
+    for (const step of parsePropertyName(name)) {
+      // Only `a[0]` proves a list: `a[404]` may be a key of a map.
+      if (isIndexStep(step) && step.name === '0') entries.push({ steps: [...steps], marker: 'list', value: '' });
+      steps.push(step);
+    }
+    return steps;
+  };
+  visit(root, []);
+  return entries.filter(({ steps }) => steps.length > 0);
+}
+
+export function toKeys(entries: Iterable<Entry>): Map<string, string> {
+  return new Map(Array.from(entries, (entry) => [formatKey(entry), entry.value]));
+}
+
+type Pair = { readonly key: string; readonly value: { readonly length: number } };
+
+/**
+ * Returns a test for whether a leftover key would change the meaning of `pairs`: an item of a list that is now shorter, or
+ * an earlier form of a setting whose type has changed.
+ */
+export function createConflictTest(pairs: Iterable<Pair>): (leftover: Pair) => boolean {
+  /** The path of a key, followed by those of its parents. */
+  const lineage = ({ key, value }: Pair): string[] =>
+    parseKey(key, value.length === 0).steps.map((_, at, steps) =>
+      formatKey({ steps: steps.slice(0, steps.length - at) }),
+    );
+  const lineages = Array.from(pairs, lineage);
+  const defined = new Set(lineages.map(([own]) => own));
+  const used = new Set<string | undefined>(lineages.flat());
+  return (leftover) => {
+    const paths = lineage(leftover);
+    return used.has(paths[0]) || paths.some((path) => defined.has(path));
+  };
+}

@@ -1,0 +1,84 @@
+/**
+ * The syntax of configuration keys, which can express any document:
+ *
+ * - `db/host` is the name `host` in the map `db`, and `hosts/0` is the first item of a list.
+ * - `["a.b%2Fc"]` is the literal name `a.b/c`, which Spring writes in brackets.
+ * - `("404")` is a literal name that Spring writes without brackets. It is never a list index.
+ * - With an empty value, `hosts[]` declares a list, `labels{}` an empty map and `banner[null]` a null.
+ *
+ * These markers are siblings of what they describe, so readers of plain keys, such as templates, see no false value or item.
+ * Only ASCII is escaped, so the functions work on byte strings, too.
+ */
+import { isListIndex, splitKey } from './tree.ts';
+
+export interface Step {
+  readonly name: string;
+  /** Each reader keeps its own rules for a `plain` step: digits may be an index, and dots may separate names. */
+  readonly form: 'plain' | 'literal' | 'bracketed';
+}
+
+const SUFFIXES = { list: '[]', map: '{}', null: '[null]' } as const;
+export type Marker = keyof typeof SUFFIXES;
+
+export interface KeyPath {
+  readonly steps: readonly Step[];
+  readonly marker?: Marker | undefined;
+}
+
+const MARKERS = Object.keys(SUFFIXES) as Marker[];
+const PLAIN_NAME = /^(?!\(")[^./[\]{}\p{Cc}]+$/u;
+const QUOTED = /^(?:\["([^"]*)"\]|\("([^"]*)"\))$/;
+
+export const isIndexStep = ({ name, form }: Step): boolean => form === 'plain' && isListIndex(name);
+
+/** The step for a name in a map. */
+export function toStep(name: string, quoted: Step['form'] = 'bracketed'): Step {
+  return { name, form: isListIndex(name) ? 'literal' : PLAIN_NAME.test(name) ? 'plain' : quoted };
+}
+
+export function formatKey({ steps, marker }: KeyPath): string {
+  return steps.map(formatStep).join('/') + (marker === undefined ? '' : SUFFIXES[marker]);
+}
+
+/** A key with a value is never a marker. */
+export function parseKey(key: string, isValueEmpty: boolean): KeyPath {
+  const last = key.slice(key.lastIndexOf('/') + 1);
+  const isMarker = (kind: Marker): boolean => last.endsWith(SUFFIXES[kind]) && last !== SUFFIXES[kind];
+  const marker = isValueEmpty ? MARKERS.find(isMarker) : undefined;
+  return { steps: splitKey(marker ? key.slice(0, -SUFFIXES[marker].length) : key).map(parseStep), marker };
+}
+
+/** Spring's name for a path, such as `cors.mappings[/api].origins[0]`. */
+export function formatPropertyName(steps: readonly Step[]): string {
+  const parts = steps.map((step, at) => {
+    if (step.form === 'bracketed' || (at > 0 && isPropertyIndex(step))) return `[${step.name}]`;
+    return at === 0 ? step.name : `.${step.name}`;
+  });
+  return parts.join('');
+}
+
+/** The inverse of {@link formatPropertyName}. A name with unbalanced brackets is a single step. */
+export function parsePropertyName(name: string): Step[] {
+  const steps = Array.from(name.matchAll(/\[([^[\]]*)\]|(?:^(?!\.)|\.)([^.[\]]*)/g), ([, inner, word], at): Step => {
+    if (inner === undefined) return toStep(word!, 'literal');
+    const index: Step = { name: inner, form: 'plain' };
+    return at > 0 && isPropertyIndex(index) ? index : { name: inner, form: 'bracketed' };
+  });
+  return formatPropertyName(steps) === name ? steps : [{ name, form: 'literal' }];
+}
+
+/** Spring parses an index as a 32-bit integer. */
+const isPropertyIndex = (step: Step): boolean => step.name.length <= 9 && isIndexStep(step);
+
+function formatStep({ name, form }: Step): string {
+  if (form === 'plain') return name;
+  const escaped = name.replace(/["%/]|[^ -~\u0080-\uffff]/g, encodeURIComponent);
+  return form === 'literal' ? `("${escaped}")` : `["${escaped}"]`;
+}
+
+function parseStep(text: string): Step {
+  const [, bracketed, literal] = QUOTED.exec(text) ?? [];
+  const name = (bracketed ?? literal)?.replace(/%[0-7][\dA-F]/g, decodeURIComponent);
+  if (name === undefined) return { name: text, form: 'plain' };
+  return { name, form: bracketed === undefined ? 'literal' : 'bracketed' };
+}
