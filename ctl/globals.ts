@@ -9,7 +9,7 @@ import { onByDefault } from './arguments.ts';
 import { CommandError, Exit, type Globals, type Io } from './context.ts';
 import { readCredentials, readTls } from './credentials.ts';
 import { expectText } from './input.ts';
-import { FORMATS, type Format } from './output/print.ts';
+import { FORMATS, type Format, isExportFormat } from './output/print.ts';
 
 interface Flags {
   endpoints: string;
@@ -82,7 +82,7 @@ export async function readGlobals(program: Command, io: Io): Promise<Globals> {
     endpoints,
     dialTimeoutMs: duration('dial-timeout', flags.dialTimeout),
     commandTimeoutMs: duration('command-timeout', flags.commandTimeout),
-    format: formatOf(flags.writeOut),
+    format: formatOf(flags.writeOut, program),
     hex: flags.hex,
     debug: flags.debug,
     tls,
@@ -120,7 +120,8 @@ function readBoolean(variable: string, text: string): boolean {
   }
 }
 
-function formatOf(text: string): Format {
+function formatOf(text: string, { args: [command, subcommand] }: Command): Format {
+  if (isExportFormat(text) && command === 'config' && subcommand === 'show') return text;
   if ((FORMATS as readonly string[]).includes(text)) return text as Format;
   throw new CommandError('unsupported output format', Exit.BAD_FEATURE);
 }

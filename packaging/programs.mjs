@@ -57,6 +57,8 @@ export function bundleFor(input, external, plugins = []) {
     input,
     platform: 'node',
     external,
+    // The package's main file is UMD, whose imports cannot be bundled.
+    resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
     transform: { define: { BUILD_COMMIT: JSON.stringify(currentCommit()) } },
     plugins: [packagesFrom(tools), ...plugins],
     // `lmdb` builds a function with `eval`.

@@ -82,6 +82,7 @@ const allowed: Record<string, readonly string[]> = {
   client: [
     'client/options',
     'model',
+    'lib/formats/schema',
     'lib/grpc/framing',
     'lib/host',
     'core/rpc',

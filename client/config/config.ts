@@ -2,6 +2,7 @@
  * The configuration of a program: the keys under some prefixes as one typed object, followed live. All layers are read
  * in one transaction, so a change of several keys is never seen in parts.
  */
+
 import { hostname } from 'node:os';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
@@ -12,6 +13,7 @@ import { isOption, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
+import { KEY_SYNTAX, listSchemaLayers } from '../../model/schemas/schema.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
 import { isDenial, rethrowNamed } from '../denial.ts';
 import { type KeyRange, prefixRange } from '../key.ts';
@@ -34,6 +36,8 @@ const SETTLE_MS = 100;
 export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   /** A schema of zod, Valibot, ArkType or any other with the interface Standard Schema. All values come in as text. */
   schema?: StandardSchema<T>;
+  /** Instead of `schema`: return numbers, booleans and lists as the JSON Schemas of the prefixes declare them. */
+  typed?: boolean;
   /** The service that this program belongs to. The store then tells people that it reads these prefixes. */
   service?: string;
   /**
@@ -49,6 +53,7 @@ export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
 
 const checkConfig = namesCheck<ConfigOptions<unknown>>({
   schema: 'call',
+  typed: 'call',
   snapshot: 'call',
   signal: 'call',
   service: 'data',
@@ -65,6 +70,8 @@ let told = 0;
 export class Config<T = ConfigTree> extends Live<T> {
   readonly #client: KeyCalls;
   readonly #prefixes: readonly string[];
+  /** Read and saved like additional layers. Empty without `typed`. */
+  readonly #schemaPrefixes: readonly string[];
   readonly #schema: StandardSchema<T> | undefined;
   readonly #secretKeyFile: string | undefined;
   readonly #service: string | undefined;
@@ -77,7 +84,11 @@ export class Config<T = ConfigTree> extends Live<T> {
     checkConfig('config', options);
     const folders = [prefixes].flat().map(folderOf);
     const layersMax = options.instance === undefined ? LAYERS_MAX : RELEASED_LAYERS_MAX;
-    if (folders.length === 0 || folders.length > layersMax) {
+    const schemaPrefixes = options.typed ? listSchemaLayers(folders) : [];
+    if (options.typed && options.schema !== undefined) {
+      throw otherError(GrpcStatus.INVALID_ARGUMENT, 'the options typed and schema cannot be combined');
+    }
+    if (folders.length === 0 || folders.length + schemaPrefixes.length > layersMax) {
       throw otherError(GrpcStatus.INVALID_ARGUMENT, `a configuration requires between 1 and ${layersMax} prefixes`);
     }
     if (options.schema !== undefined && typeof options.schema?.['~standard']?.validate !== 'function') {
@@ -91,7 +102,8 @@ export class Config<T = ConfigTree> extends Live<T> {
       throw wrong('secretKeyFile', 'a file path', options.secretKeyFile);
     }
     const instance = instanceOf(options);
-    super(folders, client.closed, options);
+    super([...folders, ...schemaPrefixes], client.closed, options);
+    this.#schemaPrefixes = schemaPrefixes;
     this.#instance = instance;
     this.#service = options.service;
     this.#client = client;
@@ -153,9 +165,17 @@ export class Config<T = ConfigTree> extends Live<T> {
     return new ReleaseSubscription(this.#client, this.#prefixes, this.#instance, this.#service);
   }
 
-  protected async interpret({ layers }: Snapshot): Promise<T> {
+  protected async interpret(snapshot: Snapshot): Promise<T> {
+    const layers = snapshot.layers.slice(0, this.#prefixes.length);
     const decrypted = await this.#decrypt(layers);
-    if (this.#schema === undefined) return toPlain(mergeLayers(decrypted ?? layers)) as T;
+    if (this.#schema === undefined) {
+      const tree = mergeLayers(decrypted ?? layers);
+      if (this.#schemaPrefixes.length > 0) {
+        const { applyTypes } = await import('../../lib/formats/schema/typing.ts');
+        Array.from(applyTypes(tree, snapshot.layers.slice(layers.length), KEY_SYNTAX));
+      }
+      return toPlain(tree) as T;
+    }
     return decrypted === undefined
       ? validate(this.#schema, layers)
       : validateDecrypted(this.#schema, decrypted, layers);
@@ -189,7 +209,8 @@ export class Config<T = ConfigTree> extends Live<T> {
   }
 
   async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & KeyRange)[] }> {
-    const ranges = this.#prefixes.map((prefix) => ({ ...defaults(RangeRequest), ...prefixRange(prefix) }));
+    const prefixes = [...this.#prefixes, ...this.#schemaPrefixes];
+    const ranges = prefixes.map((prefix) => ({ ...defaults(RangeRequest), ...prefixRange(prefix) }));
     const success = [...ranges, ...(this.#releases?.ranges() ?? [])].map((request_range) => ({ request_range }));
     const response = await this.#client.txn({ success }, { signal }).catch(async (error: unknown) => {
       if (!isDenial(error) || !(await this.#dropDeniedReleases(error, signal))) {
@@ -199,11 +220,11 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (response === undefined) return this.#read(signal);
     const { responses } = response;
     this.#releases?.read(responses.slice(ranges.length));
-    const layers = this.#prefixes.map((prefix, index) => {
+    const layers = prefixes.map((prefix, index) => {
       const { kvs } = responses[index]!.response_range!;
       const pairs = kvs
         .map(({ key, value }) => [byteStringToUtf8(key), value] as const)
-        .filter(([key]) => isOption(key, prefix, this.#prefixes))
+        .filter(([key]) => isOption(key, prefix, prefixes))
         .map(([key, value]) => [key.slice(prefix.length), textOf(value)] as const);
       return { prefix, values: Object.fromEntries(pairs) };
     });

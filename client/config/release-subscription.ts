@@ -121,7 +121,7 @@ export class ReleaseSubscription {
     const build = (isRolledBack: (i: number) => boolean): Fallback => {
       const chosen = found.map(({ stable, previous }, i) => (isRolledBack(i) ? (previous ?? stable) : stable));
       const runs = new Map(chosen.map(({ release, layer }) => [layer.prefix, release]));
-      return { state: { revision, layers: chosen.map(({ layer }) => layer) }, runs };
+      return { state: { revision, layers: layers.map((layer, i) => chosen[i]?.layer ?? layer) }, runs };
     };
     const single = found.flatMap(({ previous }, at) => (previous === undefined ? [] : [build((i) => i === at)]));
     return [build(() => false), ...single, ...(single.length > 1 ? [build(() => true)] : [])];

@@ -4,7 +4,8 @@ import type { SourceDocument } from '../../lib/formats/documents/document.ts';
 import { documentFormatOf } from '../../lib/formats/documents/format.ts';
 import { readDocuments } from '../../lib/formats/documents/read.ts';
 import { messageOf } from '../../lib/host/log.ts';
-import type { Entry } from '../../model/config/document.ts';
+import { createValueSeparator, type Entry, findHiddenValue } from '../../model/config/document.ts';
+import { formatPropertyName } from '../../model/config/key-path.ts';
 import { CommandError, Exit } from '../context.ts';
 
 export type Warn = (message: string) => void;
@@ -21,9 +22,14 @@ export function rejectAt(path: string, line: number, reason: string): never {
   throw new CommandError(`${path}, line ${line}: ${reason}`, Exit.INVALID_INPUT);
 }
 
-/** Dotted names can nest more deeply than their file does. */
+/** Rejects what only dotted names can express. */
 export function checkEntries(entries: Entry[], path: string, line: number): Entry[] {
-  return entries.some(({ steps }) => steps.length > DEPTH_MAX)
-    ? rejectAt(path, line, `the document has ${TOO_DEEP}`)
-    : entries;
+  if (entries.some(({ steps }) => steps.length > DEPTH_MAX)) rejectAt(path, line, `the document has ${TOO_DEEP}`);
+  const hidden = findHiddenValue(entries.map(createValueSeparator(entries)));
+  if (hidden === undefined) return entries;
+  return rejectAt(
+    path,
+    line,
+    `${JSON.stringify(formatPropertyName(hidden.steps))} is both a value and a list or map in this document`,
+  );
 }

@@ -3,7 +3,7 @@ import { documentFormatOf } from '../../lib/formats/documents/format.ts';
 import { readDocuments } from '../../lib/formats/documents/read.ts';
 import { parseValues } from '../../lib/formats/value-file.ts';
 import { messageOf } from '../../lib/host/log.ts';
-import { type Entry, listEntries, toKeys } from '../../model/config/document.ts';
+import { createValueSeparator, type Entry, listEntries, toKeys } from '../../model/config/document.ts';
 import { flattenTree } from '../../model/config/tree.ts';
 import { CommandError, Exit } from '../context.ts';
 import { checkEntries, readFile, rejectAt, type Warn } from './documents.ts';
@@ -18,7 +18,8 @@ export function flattenLossless(path: string, bytes: Uint8Array, warn: Warn): Ma
   const names = documentFormatOf(path) === 'properties' ? 'paths' : 'literal';
   const roots = documents.map(({ root }) => root);
   if (roots.length > 1) warn(`${path}: its ${roots.length} documents are stored as a list, under 0/, 1/ and so on`);
-  return toKeys(checkEntries(listEntries(roots.length === 1 ? roots[0]! : roots, names), path, 1));
+  const entries = listEntries(roots.length === 1 ? roots[0]! : roots, names);
+  return toKeys(names === 'literal' ? entries : checkEntries(entries, path, 1).map(createValueSeparator(entries)));
 }
 
 export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: Warn): Map<string, string> {

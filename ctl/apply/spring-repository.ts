@@ -1,6 +1,6 @@
 /** Converts a Spring Cloud Config repository to the prefixes `APP/` and `APP,PROFILE/`. */
 import { basename, extname } from 'node:path';
-import { toKeys } from '../../model/config/document.ts';
+import { createValueSeparator, toKeys } from '../../model/config/document.ts';
 import { rejectAt, type Warn } from './documents.ts';
 import { readSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
 
@@ -26,8 +26,10 @@ export function importSpringRepository(
   warn: Warn,
 ): Map<string, string> {
   const keys = new Map<string, string>();
-  for (const [layer, settings] of buildLayers(readSources(files, profiles, warn))) {
-    for (const [key, value] of toKeys([...settings.values()].flat())) keys.set(`${layer}/${key}`, value);
+  const sources = readSources(files, profiles, warn);
+  const separate = createValueSeparator(sources.flatMap(({ settings }) => [...settings.values()].flat()));
+  for (const [layer, settings] of buildLayers(sources)) {
+    for (const [key, value] of toKeys([...settings.values()].flat().map(separate))) keys.set(`${layer}/${key}`, value);
   }
   return keys;
 }

@@ -2,17 +2,19 @@
  * config show: the options that result from several prefixes, of which the last one with an option wins. The same as
  * `client.config` of the client library.
  */
+
 import type { Command } from 'commander';
 import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
-import { readPages } from '../../client/pages.ts';
+import { readAll } from '../../client/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
-import { isOption } from '../../model/config/layers.ts';
-import { type Directory, findNode, listValues, setValue, splitKey } from '../../model/config/tree.ts';
+import { parseKey } from '../../model/config/key-path.ts';
+import { isOption, markersFirst, writeEntry } from '../../model/config/layers.ts';
+import { type Directory, findNode, isDirectory, listValues } from '../../model/config/tree.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
 import { fieldLine, quotedLine } from '../output/fields.ts';
-import { printListing } from '../output/print.ts';
+import { isExportFormat, printListing } from '../output/print.ts';
 import { valueJson } from '../output/text.ts';
 import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { addPublishCommand } from '../releases/publish-command.ts';
@@ -23,6 +25,7 @@ import { addSchemaCommand } from '../schema/schema.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';
+import { exportConfiguration } from './export.ts';
 import { addSealCommand } from './seal.ts';
 
 interface Option {
@@ -35,6 +38,7 @@ interface Option {
 
 interface ShowFlags {
   origin?: boolean;
+  typed?: boolean;
   rev: number;
   at?: string;
 }
@@ -51,11 +55,14 @@ export function addConfigCommand(program: Command, context: Context): void {
     .usage('<prefix>... [options]')
     .description('Shows the merged configuration of one or more prefixes; later prefixes take precedence')
     .option('--origin', 'show the source prefix of each value and the prefixes it overrides')
+    .option('--typed', 'with -w json or -w yaml, print a document with the types of the schema')
     .option('--rev <n>', 'revision to read at; 0 for the latest', integer('rev'), 0)
     .option('--at <time>', AT_TEXT)
     .addHelpText(
       'after',
       `
+Also supports -w env, -w yaml and -w properties.
+
 Examples:
   $ rosterctl config show /config/common/ /config/web/prod/ --origin
   $ rosterctl config show /config/common/ /config/web/ -w json`,
@@ -68,8 +75,18 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
   const releases = await Promise.all(args.map((arg) => releaseAt(context, arg)));
   const layers = args.map((arg, i) => releases[i]?.prefix ?? folderOf({ prefix: arg, separator: '/' }));
   const released = new Map(releases.flatMap((release) => (release === undefined ? [] : [[release.prefix, release]])));
-  const options = await readOptions(context, layers, await revisionFor(context, flags.at, flags.rev), released);
+  const { options, revision } = await readOptions(
+    context,
+    layers,
+    await revisionFor(context, flags.at, flags.rev),
+    released,
+  );
   if (options.length === 0) context.warn(`no options found under ${layers.map(shownKey).join(' or ')}`);
+  if (flags.typed || isExportFormat(context.globals.format)) {
+    if (flags.origin)
+      throw new CommandError('--origin cannot be combined with --typed or this format', Exit.BAD_ARGUMENTS);
+    return exportConfiguration(context, { layers, revision, options }, flags.typed === true);
+  }
   const rows = options.map(({ key, value, layers: sources }) => {
     const [origin, ...overridden] = sources.map((layer) => byteStringToUtf8(layer)).reverse();
     return { key, value, origin: origin!, overridden };
@@ -118,16 +135,21 @@ async function readOptions(
   layers: readonly ByteString[],
   at: number,
   released: ReadonlyMap<ByteString, Released>,
-): Promise<Option[]> {
+): Promise<{ options: Option[]; revision: number }> {
   const tree: Directory<Option> = new Map();
+  /** By the directory that each has created. */
+  const markers = new Map<unknown, { option: Option; path: string[] }>();
   const add = (layer: ByteString, pairs: readonly KeyValue[]) => {
-    for (const { key, value } of pairs) {
-      if (!isOption(key, layer, layers)) continue;
-      const option = key.slice(layer.length);
-      const path = splitKey(option);
+    const entries = pairs
+      .filter(({ key }) => isOption(key, layer, layers))
+      .map(({ key, value }) => ({ ...parseKey(key.slice(layer.length), value.length === 0), key, value }));
+    for (const entry of markersFirst(entries)) {
+      const path = entry.steps.map(({ name }) => name);
       const replaced = new Set(listValues(findNode(tree, path)).flatMap((earlier) => earlier.layers));
       const overridden = layers.filter((other) => other !== layer && replaced.has(other));
-      setValue(tree, path, { key: option, value, layers: [...overridden, layer] });
+      const option = { key: entry.key.slice(layer.length), value: entry.value, layers: [...overridden, layer] };
+      writeEntry(tree, entry, option);
+      if (entry.marker) markers.set(findNode(tree, path), { option, path });
     }
   };
   let revision = at;
@@ -137,13 +159,12 @@ async function readOptions(
       add(layer, pairsOf(release.record, layer).toSorted(compareKeys));
       continue;
     }
-    for await (const page of readPages(context.client, prefixRange(fromByteString(layer)), {
-      ...context.call,
-      revision,
-    })) {
-      ({ revision } = page);
-      add(layer, page.kvs);
-    }
+    const list = await readAll(context.client, prefixRange(fromByteString(layer)), { ...context.call, revision });
+    ({ revision } = list);
+    add(layer, list.kvs);
   }
-  return listValues(tree).sort(compareKeys);
+  const empty = [...markers].filter(
+    ([node, { path }]) => isDirectory(node) && node.size === 0 && findNode(tree, path) === node,
+  );
+  return { options: [...listValues(tree), ...empty.map(([, { option }]) => option)].sort(compareKeys), revision };
 }

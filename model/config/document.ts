@@ -1,5 +1,14 @@
 /** The lossless mapping from a document to keys. See key-path.ts for their syntax. */
-import { formatKey, isIndexStep, type KeyPath, parseKey, parsePropertyName, type Step, toStep } from './key-path.ts';
+import {
+  formatKey,
+  formatPropertyName,
+  isIndexStep,
+  type KeyPath,
+  parseKey,
+  parsePropertyName,
+  type Step,
+  toStep,
+} from './key-path.ts';
 
 /** A number or boolean is the text with which it was written. */
 export type DocumentNode = string | null | DocumentNode[] | Map<string, DocumentNode>;
@@ -34,6 +43,31 @@ export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Ent
   };
   visit(root, []);
   return entries.filter(({ steps }) => steps.length > 0);
+}
+
+/**
+ * A tree cannot hold both `a.b` and `a.b.c`. Like Spring's server, this makes `b.c` a sibling of `b`. `all` includes the
+ * other layers. Returns the function that converts an entry.
+ */
+export function createValueSeparator(all: readonly Entry[]): (entry: Entry) => Entry {
+  const values = new Set(all.filter(({ marker }) => !marker).map(({ steps }) => formatPropertyName(steps)));
+  return (entry) => {
+    const steps: Step[] = [];
+    for (const step of entry.steps) {
+      const parent = steps.at(-1);
+      const canJoin = parent !== undefined && parent.form !== 'bracketed' && !isIndexStep(parent) && !isIndexStep(step);
+      if (!canJoin || !values.has(formatPropertyName(steps))) steps.push(step);
+      else steps[steps.length - 1] = { name: formatPropertyName([parent, step]), form: 'literal' };
+    }
+    return { ...entry, steps };
+  };
+}
+
+/** Returns a value that readers would not see, because other entries are nested under it. */
+export function findHiddenValue(entries: readonly Entry[]): Entry | undefined {
+  const pathOf = (steps: readonly Step[]): string => JSON.stringify(steps.map(({ name }) => name));
+  const parents = new Set(entries.flatMap(({ steps }) => steps.map((_, at) => pathOf(steps.slice(0, at)))));
+  return entries.find(({ steps, marker }) => !marker && parents.has(pathOf(steps)));
 }
 
 export function toKeys(entries: Iterable<Entry>): Map<string, string> {

@@ -9,7 +9,7 @@
  * These markers are siblings of what they describe, so readers of plain keys, such as templates, see no false value or item.
  * Only ASCII is escaped, so the functions work on byte strings, too.
  */
-import { isListIndex, splitKey } from './tree.ts';
+import { isListIndex, type Marker, splitKey } from './tree.ts';
 
 export interface Step {
   readonly name: string;
@@ -18,7 +18,6 @@ export interface Step {
 }
 
 const SUFFIXES = { list: '[]', map: '{}', null: '[null]' } as const;
-export type Marker = keyof typeof SUFFIXES;
 
 export interface KeyPath {
   readonly steps: readonly Step[];
@@ -59,11 +58,14 @@ export function formatPropertyName(steps: readonly Step[]): string {
 
 /** The inverse of {@link formatPropertyName}. A name with unbalanced brackets is a single step. */
 export function parsePropertyName(name: string): Step[] {
-  const steps = Array.from(name.matchAll(/\[([^[\]]*)\]|(?:^(?!\.)|\.)([^.[\]]*)/g), ([, inner, word], at): Step => {
-    if (inner === undefined) return toStep(word!, 'literal');
-    const index: Step = { name: inner, form: 'plain' };
-    return at > 0 && isPropertyIndex(index) ? index : { name: inner, form: 'bracketed' };
-  });
+  const steps = Array.from(
+    name.matchAll(/\[([^[\]]*)\]|(?:^(?!\.)|\.)([^.[\]]*)/g),
+    ([, inner, word = ''], at): Step => {
+      if (inner === undefined) return toStep(word, 'literal');
+      const index: Step = { name: inner, form: 'plain' };
+      return at > 0 && isPropertyIndex(index) ? index : { name: inner, form: 'bracketed' };
+    },
+  );
   return formatPropertyName(steps) === name ? steps : [{ name, form: 'literal' }];
 }
 

@@ -1,9 +1,11 @@
 /**
  * A configuration consists of layers, each of which is the keys under one prefix. Keys are written into one tree, layer
  * by layer and in key order within a layer. So a later layer replaces single values and list items, its value hides an
- * earlier directory and the reverse, and within one layer a directory hides a value.
+ * earlier directory and the reverse, and within one layer a directory hides a value. A marker (key-path.ts)
+ * replaces whatever the earlier layers have at its path.
  */
-import { type Directory, setValue, splitKey } from './tree.ts';
+import { type KeyPath, parseKey } from './key-path.ts';
+import { type Directory, isDirectory, setValue, type TreeNode } from './tree.ts';
 
 export interface ConfigLayer {
   /** By key, without the prefix of the layer. */
@@ -21,8 +23,35 @@ export function isOption(key: string, prefix: string, prefixes: readonly string[
 export function mergeLayers(layers: readonly ConfigLayer[]): Directory<string> {
   const root: Directory<string> = new Map();
   for (const { values } of layers) {
-    const entries = Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1));
-    for (const [key, value] of entries) setValue(root, splitKey(key), value);
+    const pairs = Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1));
+    const entries = pairs.map(([key, value]) => ({ ...parseKey(key, value === ''), key, value }));
+    for (const entry of markersFirst(entries)) writeEntry(root, entry, entry.value);
   }
   return root;
+}
+
+/** The order in which to write a layer, so that a marker never removes a key of its own layer. */
+export function markersFirst<T extends Pick<KeyPath, 'marker'> & { readonly key: string }>(entries: readonly T[]): T[] {
+  // The directory of a parent's key is shorter than that of its child's.
+  const markers = entries
+    .filter(({ marker }) => marker)
+    .sort((a, b) => a.key.lastIndexOf('/') - b.key.lastIndexOf('/'));
+  return markers.concat(entries.filter(({ marker }) => !marker));
+}
+
+/** Returns the number of directories created. */
+export function writeEntry<V>(root: Directory<V>, { steps, marker }: KeyPath, value: V): number {
+  const leaf = marker === undefined ? value : Object.assign(new Map<string, TreeNode<V>>(), { marker });
+  const created = setValue(
+    root,
+    steps.map(({ name }) => name),
+    leaf,
+  );
+  let node: TreeNode<V> | undefined = root;
+  for (const { name, form } of steps) {
+    if (!isDirectory<V>(node)) break;
+    if (form !== 'plain') node.marker = 'map';
+    node = node.get(name);
+  }
+  return created;
 }

@@ -1,10 +1,15 @@
 /** Keys as a tree, and back: `db/host` is `host` in the directory `db`, and `hosts/0` is the first item of a list. */
 
+export type Marker = 'list' | 'map' | 'null';
+
 /** A map, because a name can be `__proto__`. `V` must not be a map itself. */
-export type Directory<V> = Map<string, TreeNode<V>>;
+export interface Directory<V> extends Map<string, TreeNode<V>> {
+  /** Set if its keys declare what it is. It is null only while it is empty. */
+  marker?: Marker | undefined;
+}
 export type TreeNode<V> = V | Directory<V>;
 
-/** A configuration without a schema: strings, and directories of them. */
+/** A configuration without a schema: strings, and directories of them. Only markers yield arrays and nulls. */
 export interface ConfigTree {
   readonly [name: string]: string | ConfigTree;
 }
@@ -20,7 +25,7 @@ export const isListIndex = (name: string): boolean => /^(?:0|[1-9]\d*)$/.test(na
  * The last write wins: the value replaces a directory at its path, and its parents replace values. Returns the number of
  * directories created.
  */
-export function setValue<V>(root: Directory<V>, path: readonly string[], value: V): number {
+export function setValue<V>(root: Directory<V>, path: readonly string[], value: TreeNode<V>): number {
   const last = path.at(-1);
   if (last === undefined) return 0;
   let created = 0;
@@ -44,8 +49,11 @@ export function findNode<V>(root: Directory<V>, path: readonly string[]): TreeNo
 export function readList<V>(directory: Directory<V>): TreeNode<V>[] | undefined {
   const items: TreeNode<V>[] = [];
   for (let item = directory.get('0'); item !== undefined; item = directory.get(`${items.length}`)) items.push(item);
-  return items.length > 0 && items.length === directory.size ? items : undefined;
+  const canBeList = directory.marker === 'list' || (directory.marker !== 'map' && items.length > 0);
+  return canBeList && items.length === directory.size ? items : undefined;
 }
+
+export const isNull = <V>({ marker, size }: Directory<V>): boolean => marker === 'null' && size === 0;
 
 /** All values in or under `node`, in no particular order. */
 export function listValues<V>(node: TreeNode<V> | undefined): V[] {
@@ -59,10 +67,11 @@ export function listValues<V>(node: TreeNode<V> | undefined): V[] {
   return values;
 }
 
-/** Plain objects, and arrays for the directories in `lists`. */
+/** Plain objects, and arrays for marked lists and the directories in `lists`. */
 export function toPlain(node: TreeNode<string>, lists?: ReadonlySet<Directory<string>>): unknown {
   if (!isDirectory(node)) return node;
-  const items = lists?.has(node) ? readList(node) : undefined;
+  if (isNull(node)) return null;
+  const items = node.marker === 'list' || lists?.has(node) ? readList(node) : undefined;
   if (items !== undefined) return items.map((item) => toPlain(item, lists));
   return Object.fromEntries([...node].map(([name, child]) => [name, toPlain(child, lists)]));
 }

@@ -1,18 +1,29 @@
 /** Validates all values of a release together. The caller supplies the JSON Schema checker. */
 import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
-import { splitKey } from '../config/tree.ts';
+import { createConflictTest } from '../config/document.ts';
+import type { Marker } from '../config/tree.ts';
 import { isStringList, objectOf } from '../json.ts';
 import { listAncestors } from '../releases/key-layout.ts';
 import type { Values } from '../releases/values.ts';
 import { listEntries, readIfPermitted, type Store } from '../store.ts';
-import { findSchemaPrefix, formatSchemaKey, readSchemaKey, sliceSchemaName, stripProfile } from './schema.ts';
+import {
+  findSchemaPrefix,
+  formatSchemaKey,
+  KEY_SYNTAX,
+  readSchemaKey,
+  sliceSchemaName,
+  stripProfile,
+} from './schema.ts';
 
 /** In a schema: the prefixes of lower layers, whose keys count for `required`. */
 export const LAYERS_KEYWORD = 'x-layers';
 const LAYERS_MAX = 100;
 
 export interface Folder {
-  readonly children: Map<string, Folder | { readonly name: string; readonly bytes: ByteText }>;
+  readonly children: Map<
+    string,
+    Folder | { readonly name: string; readonly bytes: ByteText; readonly marker: Marker | undefined }
+  >;
   readonly external: Set<string>;
 }
 
@@ -60,8 +71,9 @@ export async function findReleaseMisfit(
     const respelled: string[][] = [];
     for (const [key, bytes] of values) {
       if (![key, stripProfile(key)].some((each) => each.startsWith(owner))) continue;
-      const path = toNames(sliceSchemaName(key, owner)).slice(names.length);
-      if (owners.get(key) === owner) addValue(folder, path, bytes);
+      const { names: all, marker } = parse(sliceSchemaName(key, owner), bytes === '');
+      const path = all.slice(names.length);
+      if (owners.get(key) === owner) addValue(folder, path, bytes, marker);
       else addExternal(folder, path);
       // Spring reads `server.port` as `server/port`.
       if (path.some((name) => /[.[]/.test(name)))
@@ -84,7 +96,10 @@ async function mergeProfile(store: Store, prefix: ByteText, values: Values): Pro
   const inherited = ((await readIfPermitted(store, listEntries(store, base))) ?? []).map(
     ({ key, value }) => [prefix + key.slice(base.length), value] as const,
   );
-  return new Map([...inherited, ...values]);
+  const markers = [...values].filter(([key, value]) => parse(key, value === '').marker);
+  const isReplaced = createConflictTest(markers.map(([key, value]) => ({ key, value })));
+  const kept = inherited.filter(([key, value]) => !isReplaced({ key, value }));
+  return new Map([...kept, ...values]);
 }
 
 /** The paths of their keys. */
@@ -101,16 +116,18 @@ async function readLayers(store: Store, { text, names }: SchemaSubject): Promise
   return paths;
 }
 
-const toNames = (key: ByteText): string[] => splitKey(decodeUtf8(key) ?? key);
+const parse = (key: ByteText, isValueEmpty: boolean) => KEY_SYNTAX.parseKey(decodeUtf8(key) ?? key, isValueEmpty);
+const toNames = (key: ByteText): string[] => parse(key, true).names;
 const newFolder = (): Folder => ({ children: new Map(), external: new Set() });
 
 /** A directory hides a value of the same name, as in model/config/layers.ts. */
-function addValue(root: Folder, path: readonly string[], bytes: ByteText): void {
+function addValue(root: Folder, path: readonly string[], bytes: ByteText, marker: Marker | undefined): void {
   let folder = root;
   for (const [index, name] of path.entries()) {
     const child = folder.children.get(name);
     if (index === path.length - 1) {
-      if (child === undefined) folder.children.set(name, { name, bytes });
+      if (child === undefined || ('marker' in child && child.marker))
+        folder.children.set(name, { name, bytes, marker });
       return;
     }
     const inner = child !== undefined && 'children' in child ? child : newFolder();

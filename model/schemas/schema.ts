@@ -1,6 +1,8 @@
 /** Where the schemas of prefixes are stored, and which one applies to a key. */
+
+import { parseKey } from '../config/key-path.ts';
 import { ENCRYPTED } from '../config/sealed-text.ts';
-import { isListIndex, splitKey } from '../config/tree.ts';
+import { isListIndex, type Marker } from '../config/tree.ts';
 import { ownPrefixAt } from '../prefixes.ts';
 
 /** Followed by the prefix that the schema applies to. */
@@ -11,7 +13,14 @@ export const SCHEMAS_MAX = 1_000;
 const PREFIX_BYTES_MAX = 1_024;
 
 /** What the JSON Schema checker needs to know about keys and values. */
-export const KEY_SYNTAX = { splitKey, isListIndex, secret: ENCRYPTED } as const;
+export const KEY_SYNTAX = {
+  parseKey(key: string, isValueEmpty: boolean): { names: string[]; marker: Marker | undefined } {
+    const { steps, marker } = parseKey(key, isValueEmpty);
+    return { names: steps.map(({ name }) => name), marker };
+  },
+  isListIndex,
+  secret: ENCRYPTED,
+} as const;
 
 interface PrefixSet {
   has(prefix: string): boolean;
@@ -37,6 +46,10 @@ export function validateSchemaPrefix(prefix: string): string | undefined {
 /** `/config/web,prod/port` overrides `/config/web/port`, also under a label. Other keys stay as they are. */
 export const stripProfile = (key: string): string =>
   key.includes(',') ? key.replace(/^(\/config\/(?:[^/,]+\/)?[^/,]+),[^/]*\//, '$1/') : key;
+
+/** The prefixes of the schemas that give the values of these layers their types, in the same order. */
+export const listSchemaLayers = (layers: readonly string[]): string[] =>
+  [...new Set(layers.flatMap((layer) => [stripProfile(layer), layer]))].map(formatSchemaKey);
 
 /** The rest of a key after the prefix of its schema. */
 export const sliceSchemaName = (key: string, prefix: string): string =>

@@ -160,6 +160,7 @@ export const serveFlags = {
   ),
   'enable-grpc-gateway': flag(true, 'serve the JSON API under /v3'),
   console: choice('on', ['on', 'read-only', 'off'], "web console under /console: 'on', 'read-only', or 'off'"),
+  'config-strict-labels': flag(false, 'return 404 from /config for a Spring label that has no keys'),
   'enable-v2': flag(true, 'serve the etcd v2 API under /v2, sharing its keys with the v3 API'),
   ...tlsFlags,
   'auth-token': text(

@@ -84,7 +84,7 @@ describe('a lossless import', () => {
     [
       'a.properties',
       'a.b=1\r\na.b.C : x\\\r\n  y\r\nl[0]=\\u00e9',
-      { 'a/b': '1', 'a/b/C': 'xy', 'l[]': '', 'l/0': 'é' },
+      { 'a/b': '1', 'a/("b.C")': 'xy', 'l[]': '', 'l/0': 'é' },
     ],
     ['a.properties', Buffer.from('a=café', 'latin1'), { a: 'café' }],
     ['.env', Buffer.from('\ufeffA=1\r\n', 'utf16le'), { A: '1' }],

@@ -170,7 +170,7 @@ export class FilesBackend implements Backend {
     } catch (error) {
       throw new BackendError(`cannot read ${path}: ${messageOf(error)}`);
     }
-    const pairs = flattenTree(parseValues(path, bytes));
+    const pairs = flattenTree<KeyValueText>(parseValues(path, bytes));
     this.#parsed.set(path, { stamp, pairs });
     return pairs;
   }

@@ -11,10 +11,12 @@ import { isMisfit, type Verdict } from './verdict.ts';
  * check has no bound, because a pattern may backtrack: callers must set one.
  */
 export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
-  const names = schema.syntax.splitKey(decodeLenient(name));
+  const { names, marker } = schema.syntax.parseKey(decodeLenient(name), bytes === '');
   if (names.length === 0) return undefined;
   if (names.length > DEPTH_MAX) return `the key has more than ${DEPTH_MAX} levels of nesting`;
-  return describe(evaluate(schema, schema.root, new KeyPath(names, { name: names.at(-1)!, bytes })));
+  return describe(
+    evaluate(schema, schema.root, new KeyPath(names, { name: names.at(-1)!, bytes, marker, isPartial: true })),
+  );
 }
 
 /** The same for all keys of a folder, including the rules that span keys. `names` leads from the schema's prefix to it. */

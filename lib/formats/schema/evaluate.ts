@@ -5,7 +5,15 @@
 import { similarNames } from '../../../core/util/similar-names.ts';
 import { isObject } from '../json.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
-import { declaredTypes, readingOf, type StoredValue, TYPE_WORDS, typeOf, wantedTypes } from './readings.ts';
+import {
+  declaredTypes,
+  readingOf,
+  readLaterDocuments,
+  type StoredValue,
+  TYPE_WORDS,
+  typeOf,
+  wantedTypes,
+} from './readings.ts';
 import { countRule, numberRule, stringRule } from './scalars.ts';
 import type { Schema } from './schema.ts';
 import { findRespelled, foldName } from './spellings.ts';
@@ -94,9 +102,12 @@ function ofFolder(schema: Schema, rules: Keywords, { names, value, isRespelled }
   const named = isRespelled
     ? { ...rules, propertyNames: true, additionalProperties: rules.additionalProperties || true }
     : rules;
-  const verdict = all([
+  const readings: Verdict[] = [
     isList ? ofIndex(rules, Number(name), inner) : 'fits',
     isMap && !(isRespelled && respelled.length > 0) ? all(ofName(schema, named, name, inner)) : 'fits',
+  ];
+  const verdict = all([
+    isList && isMap && types !== undefined ? some(readings) : all(readings),
     ...respelled.map(({ rules: member, rest }) => below(member, rest, true)),
   ]);
   return isMisfit(verdict) ? { rule: verdict.rule, path: verdict.path } : 'unknown';
@@ -150,12 +161,21 @@ function ofIndex(rules: Keywords, index: number, inner: (member: Rules) => Verdi
 function ofStored(schema: Schema, rules: Rules, stored: StoredValue): Verdict {
   if (typeof rules === 'boolean' || schema.secrets.isSecret(stored.bytes)) return evaluate(schema, rules, stored.bytes);
   const types = new Set(wantedTypes(schema, rules));
+  if (stored.marker !== undefined) {
+    const empty = { list: [], map: {}, null: null }[stored.marker];
+    const mayFit = empty !== null && stored.isPartial && (types.size === 0 || types.has(typeOf(empty)));
+    return mayFit ? 'unknown' : evaluate(schema, rules, empty);
+  }
   const readings = Array.from(types.size > 0 ? types : (['string'] as const), (type) =>
     readingOf(schema, type, stored),
   );
   // A schema that asks for no type also accepts binary values.
   if (types.size === 0 && 'expected' in readings[0]!) return evaluate(schema, rules, stored.bytes);
-  return some(readings.map((one) => ('value' in one ? evaluate(schema, rules, one.value) : wrongType([one.expected]))));
+  const ofReading = (value: unknown): Verdict => {
+    const documents = typeof value === 'object' && value !== null ? [value, ...readLaterDocuments(stored)] : [value];
+    return all(documents.map((document) => evaluate(schema, rules, document)));
+  };
+  return some(readings.map((one) => ('value' in one ? ofReading(one.value) : wrongType([one.expected]))));
 }
 
 // ---- values
@@ -200,7 +220,7 @@ function canonical(value: unknown): string {
 
 // ---- lists
 
-function itemRules({ prefixItems, items = true, additionalItems = true }: Keywords, index: number): Rules {
+export function itemRules({ prefixItems, items = true, additionalItems = true }: Keywords, index: number): Rules {
   if (Array.isArray(items)) return (items as readonly Rules[])[index] ?? additionalItems;
   return prefixItems?.[index] ?? (items as Rules);
 }

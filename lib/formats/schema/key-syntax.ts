@@ -1,6 +1,9 @@
+/** What a key without a value declares. */
+export type Marker = 'list' | 'map' | 'null';
+
 /** How keys map to the document that a schema describes. The caller defines it. */
 export interface KeySyntax {
-  splitKey(key: string): string[];
+  parseKey(key: string, isValueEmpty: boolean): { names: string[]; marker: Marker | undefined };
   isListIndex(name: string): boolean;
   /** Matches each encrypted part of a value, which cannot be checked. Has the flag `g`. */
   readonly secret: RegExp;

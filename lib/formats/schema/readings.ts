@@ -4,6 +4,7 @@ import { FormatError } from '../format-error.ts';
 import { formatOf } from '../format-of.ts';
 import { parseJson } from '../json.ts';
 import { parseYaml } from '../yaml.ts';
+import type { Marker } from './key-syntax.ts';
 import { formOf, type Keywords, type Rules, type Type } from './keywords.ts';
 import type { Schema } from './schema.ts';
 import { type ByteString, decodeStrict } from './utf8.ts';
@@ -13,6 +14,9 @@ export interface StoredValue {
   /** The last part of its key. */
   readonly name: string;
   readonly bytes: ByteString;
+  readonly marker?: Marker | undefined;
+  /** Other keys may hold the content of a marked list or map. */
+  readonly isPartial?: boolean;
 }
 
 export const TYPE_WORDS: Readonly<Record<Type, string>> = {
@@ -77,6 +81,28 @@ const finite = (text: string): number | undefined => (Number.isFinite(Number(tex
 function readDocument(schema: Schema, text: string, name: string): unknown {
   if (formatOf(name) === 'yaml') return [...parseYaml(text, { merge: true })][0]?.data;
   return parseJson(schema.secrets.quote(text).replace(/^\ufeff/, ''));
+}
+
+/** Returns `text` itself if it may be a string, has none of the types, or is an integer that JSON readers would round. */
+export function readTyped(schema: Schema, types: ReadonlySet<Type>, text: string): unknown {
+  if (types.has('string') || (/^[+-]?\d+$/.test(text) && !Number.isSafeInteger(Number(text)))) return text;
+  for (const type of ['integer', 'number', 'boolean', 'null', 'array', 'object'] as const) {
+    try {
+      const value = types.has(type) ? readAs(schema, type, text, '') : undefined;
+      if (value !== undefined) return value;
+    } catch (error) {
+      if (!(error instanceof FormatError)) throw error;
+    }
+  }
+  return text;
+}
+
+/** The documents after the first, if the value is valid YAML under a name that says so. */
+export function readLaterDocuments({ name, bytes }: StoredValue): unknown[] {
+  if (formatOf(name) !== 'yaml' || !/\n(?:---|\.\.\.)/.test(bytes)) return [];
+  return Array.from(parseYaml(decodeStrict(bytes) ?? '', { merge: true }), ({ data }) => data)
+    .slice(1)
+    .filter((data) => data !== null);
 }
 
 /** The value as one of its types, or in words what it would have to be. */

@@ -7,11 +7,14 @@ import { badRequest, HttpError } from '../kv/errors.ts';
 export type DocumentFormat = 'json' | 'yaml' | 'properties';
 
 export interface Address {
+  /** Like `label`, it may be a comma-separated list, in which the last has priority. */
   readonly app: string;
   /** The last has priority. */
   readonly profiles: readonly string[];
   /** The folder below `/config/` whose applications override those without a label. */
   readonly label: string | undefined;
+  /** Whether values have the types of their schemas. */
+  readonly isTyped?: boolean;
   /** All sources one by one, or merged into a document, or the value of one name. */
   readonly form:
     | { readonly kind: 'environment' }

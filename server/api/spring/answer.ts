@@ -1,11 +1,22 @@
 /** What is sent for a configuration: its sources, one document, or the value of one name. */
+
 import { createHash, type Hash } from 'node:crypto';
-import { HttpError } from '../kv/errors.ts';
+import { SchemaError } from '../../../lib/formats/schema/schema.ts';
+import { applyTypes } from '../../../lib/formats/schema/typing.ts';
+import type { Directory } from '../../../model/config/tree.ts';
+import {
+  type Pieces,
+  writeJson,
+  writeProperties,
+  writePropertySources,
+  writeYaml,
+} from '../../../model/config/writers.ts';
+import { KEY_SYNTAX, SCHEMAS_PREFIX } from '../../../model/schemas/schema.ts';
+import { badRequest, HttpError } from '../kv/errors.ts';
 import type { Address, DocumentFormat } from './address.ts';
-import { type Pieces, writeJson, writeProperties, writePropertySources, writeYaml } from './documents.ts';
 import { resolvePlaceholders } from './placeholders.ts';
-import { buildTree, mergeSources, type Properties, readProperties, type Tree } from './properties.ts';
-import { type Source, type Sources, tooLarge } from './sources.ts';
+import { buildTree, mergeSources, type Properties, type Property, readProperties, toValues } from './properties.ts';
+import { labelPrefixes, prefixesOf, type Source, type Sources, tooLarge } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 export interface Answer {
@@ -19,6 +30,8 @@ export interface Answer {
 export interface AnswerOptions {
   readonly acceptsEnvironment: boolean;
   readonly resolvesPlaceholders: boolean;
+  /** Whether a label without keys is an error. */
+  readonly requiresLabel: boolean;
 }
 
 /** What Spring's clients accept; the values need no origin. */
@@ -30,33 +43,67 @@ const CHUNK_CHARS = 64 * 1024;
 export function* renderAnswer(address: Address, read: Sources, options: AnswerOptions): Work<Answer> {
   const { form } = address;
   const { sources, revision } = read;
+  if (options.requiresLabel) checkLabel(address, sources);
   if (form.kind === 'value') return valueAnswer(form.name, read);
   if (form.kind === 'environment') return yield* renderEnvironment(address, read, options);
-  const { chunks, etag } = yield* encode(yield* prepareDocument(form.format, sources, options));
+  const { chunks, etag } = yield* encode(yield* prepareDocument(address, form.format, sources, options));
   const type = form.format === 'json' ? 'application/json' : 'text/plain; charset=utf-8';
   return { type, etag, body: Buffer.concat(chunks), revision };
 }
 
-function* prepareDocument(format: DocumentFormat, sources: readonly Source[], options: AnswerOptions): Work<Pieces> {
-  if (format === 'json') return endLine(writeJson(yield* mergeLikeClient(sources, options)));
-  const merged = yield* mergeSources(sources);
-  const properties = options.resolvesPlaceholders ? yield* resolvePlaceholders(merged) : merged;
-  return format === 'yaml' ? writeYaml(yield* buildTree(properties)) : writeProperties(properties);
+/** Spring's client tries its next label only after a 404. */
+function checkLabel(address: Address, sources: readonly Source[]): void {
+  const folders = labelPrefixes(address);
+  const unlabeled = prefixesOf({ ...address, label: undefined });
+  const isLabeled = ({ prefix }: Source): boolean =>
+    !unlabeled.includes(prefix) && folders.some((folder) => prefix.startsWith(folder));
+  if (folders.length === 0 || sources.some(isLabeled)) return;
+  throw new HttpError(`no such label: ${address.label!}`, {
+    status: 404,
+    code: 'KeyNotFound',
+    hint: `Omit the label, or add keys for this application under ${folders.join(' or ')}.`,
+  });
 }
 
-/** Applications in any language read JSON, so it has the merge rule of `client.config` instead of Spring's. */
-function* mergeLikeClient(sources: readonly Source[], options: AnswerOptions): Work<Tree> {
-  const names: string[] = [];
-  const latest = new Map<string, string>();
-  for (const source of sources.toReversed()) {
-    for (const [name, value] of yield* readProperties(source)) {
-      names.push(name);
-      latest.set(name, value);
-      yield;
-    }
+function* prepareDocument(
+  address: Address,
+  format: DocumentFormat,
+  all: readonly Source[],
+  options: AnswerOptions,
+): Work<Pieces> {
+  const sources = all.filter(({ prefix }) => !prefix.startsWith(SCHEMAS_PREFIX));
+  // Applications in any language read JSON, so it has the merge rule of `client.config` instead of Spring's.
+  const properties = yield* format === 'json' ? concatenate(sources.toReversed()) : mergeSources(sources);
+  const written = yield* toValues(properties);
+  const values = options.resolvesPlaceholders ? yield* resolvePlaceholders(written) : written;
+  if (format === 'properties') return writeProperties(values);
+  const tree = yield* buildTree(properties, values);
+  if (address.isTyped) yield* applySchemas(tree, address, all);
+  return format === 'yaml' ? writeYaml(tree) : endLine(writeJson(tree));
+}
+
+function* concatenate(sources: readonly Source[]): Work<Property[]> {
+  const layers: Property[][] = [];
+  for (const source of sources) layers.push(yield* readProperties(source));
+  return layers.flat();
+}
+
+function* applySchemas(tree: Directory<string>, address: Address, sources: readonly Source[]): Work<void> {
+  const layers = prefixesOf(address)
+    .filter((prefix) => prefix.startsWith(SCHEMAS_PREFIX))
+    .map((prefix) => {
+      const stored = sources.find((source) => source.prefix === prefix)?.values ?? [];
+      return {
+        prefix,
+        values: Object.fromEntries(Array.from(stored, ([key, value]) => [key, Buffer.from(value).toString()])),
+      };
+    });
+  try {
+    yield* applyTypes(tree, layers, KEY_SYNTAX);
+  } catch (error) {
+    if (!(error instanceof SchemaError)) throw error;
+    throw badRequest('BadParameter', error.message, 'Set a schema with rosterctl config schema, or omit ?typed.');
   }
-  const values = options.resolvesPlaceholders ? yield* resolvePlaceholders(latest) : latest;
-  return yield* buildTree(values, names);
 }
 
 function* endLine(pieces: Pieces): Pieces {
@@ -70,7 +117,7 @@ function* renderEnvironment(
   { acceptsEnvironment }: AnswerOptions,
 ): Work<Answer> {
   const named = new Map<string, Properties>();
-  for (const source of sources) named.set(source.prefix, yield* readProperties(source));
+  for (const source of sources) named.set(source.prefix, yield* toValues(yield* readProperties(source)));
   // The ETag leaves out the version, which other keys of the store change as well.
   const { chunks, etag } = yield* encode(writePropertySources(named));
   // Spring's server joins all profiles into one string.

@@ -23,6 +23,8 @@ export interface ConfigAppOptions {
   readonly context: RpcContext;
   /** All RPCs, guards included. */
   readonly methods: readonly Method[];
+  /** See --config-strict-labels. */
+  readonly hasStrictLabels?: boolean | undefined;
 }
 
 const WAIT_SECONDS_MAX = 300;
@@ -36,7 +38,7 @@ interface Route {
   readonly snapshots: Snapshots;
 }
 
-export function configApp({ context, methods }: ConfigAppOptions): Hono {
+export function configApp({ context, methods, hasStrictLabels = false }: ConfigAppOptions): Hono {
   const own = new OwnRpcs(methods);
   const callers = new Callers(own, () => context.machine.auth.enabled);
   const queues = { small: new WorkQueue(context), large: new WorkQueue(context) };
@@ -44,7 +46,7 @@ export function configApp({ context, methods }: ConfigAppOptions): Hono {
   const app = new Hono();
   app.all('/config/*', async (c) => {
     try {
-      const request = requestOf(c);
+      const request = requestOf(c, hasStrictLabels);
       const token = c.req.header('x-config-token');
       const credentials = token === undefined ? credentialsOf(c) : ({ kind: 'token', token } as const);
       return await callers.run(c, (call) => serve(route, call, request), credentials);
@@ -58,7 +60,7 @@ export function configApp({ context, methods }: ConfigAppOptions): Hono {
 
 type ConfigRequest = ReturnType<typeof requestOf>;
 
-function requestOf(c: Context) {
+function requestOf(c: Context, requiresLabel: boolean) {
   if (c.req.method !== 'GET' && c.req.method !== 'HEAD') {
     throw new HttpError(`method ${c.req.method} is not supported`, {
       status: 405,
@@ -67,7 +69,15 @@ function requestOf(c: Context) {
       headers: { Allow: 'GET, HEAD' },
     });
   }
-  const address = parseAddress(new URL(c.req.url).pathname, c.req.query('useDefaultLabel') !== undefined);
+  const parsed = parseAddress(new URL(c.req.url).pathname, c.req.query('useDefaultLabel') !== undefined);
+  const address = { ...parsed, isTyped: (c.req.query('typed') ?? 'false') !== 'false' };
+  if (address.isTyped && (parsed.form.kind !== 'document' || parsed.form.format === 'properties')) {
+    throw badRequest(
+      'BadParameter',
+      'parameter "typed" requires a .json or .yaml document',
+      'Use /config/APP-PROFILE.json.',
+    );
+  }
   const wait = c.req.query('wait');
   if (wait !== undefined && !(/^[0-9]{1,3}$/.test(wait) && Number(wait) <= WAIT_SECONDS_MAX)) {
     const hint = `Use a number of seconds from 0 to ${WAIT_SECONDS_MAX}, together with an If-None-Match header.`;
@@ -83,6 +93,7 @@ function requestOf(c: Context) {
     options: {
       acceptsEnvironment: address.form.kind === 'environment' && (c.req.header('accept') ?? '').includes(ENVIRONMENT),
       resolvesPlaceholders: c.req.query('resolvePlaceholders') !== 'false',
+      requiresLabel,
     },
   };
 }

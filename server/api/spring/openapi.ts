@@ -22,6 +22,7 @@ const PARAMETERS = [
   NONE_MATCH,
   query('wait', { type: 'integer', maximum: 300 }, 'Seconds to wait for a change. Use with If-None-Match.'),
   query('resolvePlaceholders', { type: 'boolean' }, 'Set to false to return values with placeholders unresolved.'),
+  query('typed', { type: 'boolean' }, 'Return JSON or YAML values with the types of their schema.'),
 ];
 
 const operation = (summary: string, types: readonly string[]): Json => ({

@@ -74,7 +74,7 @@ class Resolver {
 
   #named(name: string, depth: number): string | undefined {
     if (this.#known.has(name)) return this.#known.get(name);
-    const value = this.#properties.get(name);
+    const value = this.#properties.get(name) ?? this.#properties.get(name.replace(/\.(\d+)(?=$|[.[])/g, '[$1]'));
     if (value === undefined) return undefined;
     this.#known.set(name, undefined);
     const result = this.resolve(value, depth + 1);
@@ -90,12 +90,12 @@ class Resolver {
 
 const overLimit = (text: string) => badRequest('TooLarge', text, 'Add ?resolvePlaceholders=false.');
 
-/** The end of a placeholder, which can have others in it; below 0 if it has none. */
+/** The end of a placeholder, which can contain other braces; below 0 if it has none. */
 function endOf(text: string, from: number): number {
   let open = 1;
   for (let at = from; at < text.length; at++) {
     const character = text[at];
-    if (character === '$' && text[at + 1] === '{') open++;
+    if (character === '{') open++;
     else if (character === '}' && --open === 0) return at;
   }
   return -1;

@@ -1,81 +1,98 @@
 /** Names and values as Spring writes them: `db/host` is `db.host`, and `list/0` is `list[0]`. */
 import { utf8ToText } from '../../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
-import { type Directory, isListIndex, readList, setValue, splitKey } from '../../../model/config/tree.ts';
+import type { Entry } from '../../../model/config/document.ts';
+import { formatPropertyName, parseKey, type Step } from '../../../model/config/key-path.ts';
+import { markersFirst, writeEntry } from '../../../model/config/layers.ts';
+import { type Directory, isListIndex } from '../../../model/config/tree.ts';
 import { badRequest } from '../kv/errors.ts';
 import { type Source, tooLarge } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
+/** Keeps its key instead of the parsed steps, which would take many times the memory. */
+export interface Property extends Omit<Entry, 'steps'> {
+  readonly key: string;
+  readonly name: string;
+}
 export type Properties = ReadonlyMap<string, string>;
-export type Tree = Directory<string>;
-export type Child = readonly [name: string, node: string | Tree];
 
 /** Limit on the maps and lists of a document: a key of 200 bytes can create 100 of them. */
 export const CONTAINERS_MAX = 200_000;
 
 /** Omits values that are not UTF-8; they can be read individually. */
-export function* readProperties({ values }: Source): Work<Properties> {
-  const properties = new Map<string, string>();
-  for (const [key, value] of values) {
-    const name = nameOf(key);
-    const text = utf8ToText(value);
-    if (name !== '' && text !== undefined) properties.set(name, text);
+export function* readProperties({ values }: Source): Work<Property[]> {
+  const properties: Property[] = [];
+  for (const [key, bytes] of values) {
+    const { steps, marker } = parseKey(key, bytes.length === 0);
+    const value = utf8ToText(bytes);
+    if (steps.length > 0 && value !== undefined)
+      properties.push({ key, name: formatPropertyName(steps), marker, value });
     yield;
   }
-  return properties;
+  return markersFirst(properties);
 }
 
-function nameOf(key: string): string {
-  let name = '';
-  for (const part of splitKey(key)) {
-    if (name !== '' && isIndex(part)) name += `[${part}]`;
-    else name += name === '' ? part : `.${part}`;
+/** As in Spring, a null and an empty list are empty strings, and an empty map is nothing. The last of a name wins. */
+export function* toValues(properties: readonly Property[]): Work<Properties> {
+  const values = new Map<string, string>();
+  const lists = new Set<string>();
+  for (const { name, marker, value } of properties) {
+    if (marker === 'list') lists.add(name);
+    if (marker !== 'map') values.set(name, value);
+    if (lists.size > 0) for (const parent of indexedParents(name)) if (lists.delete(parent)) values.delete(parent);
+    yield;
   }
-  return name;
+  return values;
 }
 
-/** Spring parses an index as a 32-bit integer. */
-const isIndex = (name: string): boolean => name.length <= 9 && isListIndex(name);
+/** `a` and `a[0].b` for `a[0].b[1]`. */
+function* indexedParents(name: string): Generator<string, void> {
+  let count = 0;
+  for (const { index } of name.matchAll(/\[\d+\]/g)) {
+    if (++count > DEPTH_MAX) return;
+    yield name.slice(0, index);
+  }
+}
 
 /**
  * Spring's merge rule: the first source with a name decides, a list replaces a list as a whole, and a value never hides
- * the names under it. The result is sorted.
+ * the names under it. Numbered names are a list only if they start at 0. The result is sorted.
  */
-export function* mergeSources(sources: readonly Source[]): Work<Properties> {
-  const result = new Map<string, string>();
-  const lists = new Map<string, Source>();
-  for (const source of sources) {
-    for (const [name, value] of yield* readProperties(source)) {
-      yield;
-      const bracket = name.indexOf('[');
-      if (bracket > 0) {
-        const list = name.slice(0, bracket);
-        if (!lists.has(list)) lists.set(list, source);
-        if (lists.get(list) !== source) continue;
-      }
-      if (!result.has(name)) result.set(name, value);
-    }
-  }
-  const sorted = new Map<string, string>();
-  for (const name of [...result.keys()].sort()) {
-    sorted.set(name, result.get(name)!);
+export function* mergeSources(sources: readonly Source[]): Work<Property[]> {
+  const layers: Property[][] = [];
+  const lists = new Set<string>();
+  for (const source of sources) layers.push(yield* readProperties(source));
+  for (const { name } of layers.flat()) {
+    const first = name.indexOf('[0]');
+    if (first > 0) lists.add(name.slice(0, first));
     yield;
   }
-  return sorted;
+  const owners = new Map<string, unknown>();
+  const merged = new Map<string, Property>();
+  for (const layer of layers) {
+    for (const property of layer) {
+      const unit = [...indexedParents(property.name)].find((parent) => lists.has(parent)) ?? property.name;
+      if (!owners.has(unit)) owners.set(unit, layer);
+      if (owners.get(unit) === layer) merged.set(property.name, property);
+      yield;
+    }
+  }
+  return [...merged.keys()].sort().map((name) => merged.get(name)!);
 }
 
-/** Writes the properties in `order`, in which a name may recur. The last write wins, as in model/config/layers.ts. */
-export function* buildTree(properties: Properties, order: Iterable<string> = properties.keys()): Work<Tree> {
-  const root: Tree = new Map();
+/** Writes the properties in order, with their resolved `values`. The last write wins, as in model/config/layers.ts. */
+export function* buildTree(properties: readonly Property[], values: Properties): Work<Directory<string>> {
+  const root: Directory<string> = new Map();
   let containers = 0;
-  for (const name of order) {
-    // The first and the last part can be empty.
-    const names = name.split(/[.[\]]+/, DEPTH_MAX + 2).filter((part) => part !== '');
-    if (names.length > DEPTH_MAX) {
+  for (const { key, name, marker, value } of properties) {
+    const steps = splitDots(parseKey(key, marker !== undefined).steps, values);
+    if (steps.length > DEPTH_MAX) {
       const hint = 'Shorten the key, or request the .properties format.';
       throw badRequest('TooDeep', `the property ${name.slice(0, 60)}... has ${TOO_DEEP}`, hint);
     }
-    containers += setValue(root, names.length > 0 ? names : [name], properties.get(name)!);
+    // Two quoted names can have the same Spring name, so a value without placeholders is taken from its own key.
+    const resolved = value.includes('${') ? (values.get(name) ?? value) : value;
+    containers += writeEntry(root, { steps: steps.length > 0 ? steps : [{ name, form: 'literal' }], marker }, resolved);
     if (containers > CONTAINERS_MAX)
       throw tooLarge(`the configuration contains more than ${CONTAINERS_MAX} maps and lists`);
     yield;
@@ -83,12 +100,20 @@ export function* buildTree(properties: Properties, order: Iterable<string> = pro
   return root;
 }
 
-/** Numeric names come first, in numeric order, and the others follow in alphabetical order. */
-export function childrenOf(tree: Tree): { isList: boolean; children: Child[] } {
-  const numbered: Child[] = [];
-  const named: Child[] = [];
-  for (const child of tree) (isIndex(child[0]) ? numbered : named).push(child);
-  numbered.sort(([a], [b]) => Number(a) - Number(b));
-  named.sort(([a], [b]) => (a < b ? -1 : 1));
-  return { isList: readList(tree) !== undefined, children: numbered.concat(named) };
+/** As in Spring, a dot stays in the name if the part before it has a value, which would otherwise be lost. */
+function splitDots(given: readonly Step[], values: Properties): Step[] {
+  const steps: Step[] = [];
+  for (const step of given) {
+    // The first and the last part can be empty.
+    const names = step.form === 'plain' ? step.name.split(/[.[\]]+/, DEPTH_MAX + 2).filter(Boolean) : [step.name];
+    let path = names.length > 1 ? formatPropertyName(steps) : '';
+    for (const [at, name] of names.entries()) {
+      const isJoined = at > 0 && !isListIndex(name) && Boolean(values.get(path));
+      steps.push({ name: isJoined ? `${steps.pop()!.name}.${name}` : name, form: step.form });
+      path += isListIndex(name) ? `[${name}]` : `${path && '.'}${name}`;
+    }
+    if (names.length > DEPTH_MAX) return names.map((name) => ({ name, form: 'plain' }));
+    if (steps.length > DEPTH_MAX) break;
+  }
+  return steps;
 }

@@ -1,10 +1,12 @@
 /** Reads the keys that a configuration consists of, all at one revision. */
+
 import { txnReadBytes } from '../../../core/apply/read-cost.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { RangeRequest, TxnRequest } from '../../../core/wire/messages.ts';
-import { HttpError } from '../kv/errors.ts';
+import { listSchemaLayers } from '../../../model/schemas/schema.ts';
+import { badRequest, HttpError } from '../kv/errors.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { PIECE } from '../rpc/paced-reading.ts';
 import type { Address } from './address.ts';
@@ -14,6 +16,8 @@ import type { Work } from './work-queue.ts';
 const VALUE_BYTES_MAX = 8 * 2 ** 20;
 const NAME_BYTES_MAX = 8 * 2 ** 20;
 export const KEYS_MAX = 100_000;
+/** The default limit on the operations of the transaction that checks the permissions. */
+const PREFIXES_MAX = 128;
 /** Applies to all applications. */
 const SHARED = 'application';
 
@@ -30,12 +34,26 @@ export interface Sources {
 }
 
 /** The prefixes, the one with the highest priority first. As in Spring, a profile counts more than a label. */
-export function prefixesOf({ app, profiles, label }: Address): string[] {
-  const folders = label === undefined ? ['/config/'] : [`/config/${label}/`, '/config/'];
-  const apps = folders.flatMap((folder) => [...new Set([app, SHARED])].map((name) => folder + name));
-  const suffixes = [...profiles.toReversed().map((profile) => `,${profile}`), ''];
-  return [...new Set(suffixes)].flatMap((suffix) => apps.map((name) => `${name}${suffix}/`));
+export function prefixesOf(address: Address): string[] {
+  const folders = [...labelPrefixes(address), '/config/'];
+  const names = [...new Set([...splitList(address.app), SHARED])];
+  const suffixes = [...new Set([...address.profiles.toReversed().map((profile) => `,${profile}`), ''])];
+  if (folders.length * names.length * suffixes.length * (address.isTyped ? 2 : 1) > PREFIXES_MAX) {
+    throw badRequest(
+      'BadPath',
+      `the request needs more than ${PREFIXES_MAX} prefixes`,
+      'List fewer applications, profiles or labels.',
+    );
+  }
+  const prefixes = suffixes.flatMap((suffix) =>
+    folders.flatMap((folder) => names.map((name) => `${folder}${name}${suffix}/`)),
+  );
+  return address.isTyped ? [...prefixes, ...listSchemaLayers(prefixes.toReversed())] : prefixes;
 }
+
+export const labelPrefixes = ({ label = '' }: Address): string[] => splitList(label).map((name) => `/config/${name}/`);
+
+const splitList = (text: string): string[] => [...new Set(text.split(',').reverse())].filter(Boolean);
 
 /** Estimates the memory of the keys without reading them. */
 export function estimateBytes({ machine }: RpcContext, prefixes: readonly string[]): number {

@@ -78,6 +78,7 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     },
     pprof: flags['enable-pprof'],
     gateway: flags['enable-grpc-gateway'],
+    hasStrictLabels: flags['config-strict-labels'],
     v2: flags['enable-v2'] ? { traffic: peers, leaders } : undefined,
     maxRequestBytes: flags['max-request-bytes'],
     console: {

@@ -36,6 +36,8 @@ export interface ClientAppOptions extends MonitoringOptions {
   /** See --enable-pprof. */
   pprof: boolean;
   gateway: boolean;
+  /** See --config-strict-labels. */
+  readonly hasStrictLabels?: boolean;
   /** See --enable-v2; undefined: the v2 API is not served. */
   v2: V2Options['stats'] | undefined;
   maxRequestBytes: number;

@@ -1,6 +1,11 @@
 /** Writes a configuration as JSON, YAML or Java properties, in pieces that each take little time. */
-import { escapeYaml, yamlKey } from '../../../lib/formats/yaml-text.ts';
-import { type Child, childrenOf, type Properties, type Tree } from './properties.ts';
+import { type Directory, isDirectory, isListIndex, isNull, readList } from './tree.ts';
+import { escapeYaml, yamlKey } from './yaml-text.ts';
+
+/** A value is a string, unless a schema has given it a type. */
+type Tree = Directory<unknown>;
+type Child = readonly [name: string, node: unknown];
+type Properties = ReadonlyMap<string, string>;
 
 export type Pieces = Generator<string, void, void>;
 
@@ -18,6 +23,7 @@ function* writeJsonChildren(isList: boolean, children: readonly Child[]): Pieces
   for (const [index, [name, child]] of children.entries()) {
     const start = `${index > 0 ? ',' : ''}${isList ? '' : `${JSON.stringify(name)}:`}`;
     if (typeof child === 'string') yield* quote(start, child, escapeJson);
+    else if (!hasChildren(child)) yield start + formatLeaf(child);
     else {
       yield start;
       yield* writeJson(child);
@@ -33,11 +39,30 @@ export function* writeYaml(tree: Tree, indent = ''): Pieces {
   for (const [index, [name, child]] of children.entries()) {
     const start = `${index > 0 ? indent : ''}${isList ? '-' : formatYamlKey(name, indent)}`;
     if (typeof child === 'string') yield* quote(`${start} `, child, escapeYaml, '\n');
+    // YAML 1.1 reads an exponent only after a decimal point.
+    else if (!hasChildren(child)) yield `${start} ${formatLeaf(child).replace(/^(-?\d+)e/, '$1.0e')}\n`;
     else {
       yield isList ? `${start} ` : `${start}\n${indent}  `;
       yield* writeYaml(child, `${indent}  `);
     }
   }
+}
+
+/** Numeric names come first, in numeric order, and the others follow in alphabetical order. */
+function childrenOf(tree: Tree): { isList: boolean; children: Child[] } {
+  const numbered: Child[] = [];
+  const named: Child[] = [];
+  for (const child of tree) (child[0].length <= 9 && isListIndex(child[0]) ? numbered : named).push(child);
+  numbered.sort(([a], [b]) => Number(a) - Number(b));
+  named.sort(([a], [b]) => (a < b ? -1 : 1));
+  return { isList: readList(tree) !== undefined, children: numbered.concat(named) };
+}
+
+const hasChildren = (node: unknown): node is Tree => isDirectory(node) && node.size > 0;
+
+function formatLeaf(node: unknown): string {
+  if (!isDirectory(node)) return JSON.stringify(node);
+  return isNull(node) ? 'null' : node.marker === 'list' ? '[]' : '{}';
 }
 
 function formatYamlKey(name: string, indent: string): string {
@@ -47,7 +72,7 @@ function formatYamlKey(name: string, indent: string): string {
 
 export function* writeProperties(properties: Properties): Pieces {
   for (const [name, value] of properties) {
-    yield* escapeInPieces(name, (text) => escapeProperty(text, /[\\:=\s#!]/g));
+    yield* escapeInPieces(name, (text) => escapeProperty(text, /[\\:= \t\n\r\f#!]/g));
     // A leading space would be part of the separator.
     yield /^[ \t]/.test(value) ? ': \\' : ': ';
     yield* escapeInPieces(value, (text) => escapeProperty(text, /[\\\n\r\f]/g));
