@@ -74,7 +74,7 @@ export function globalOptions(): Option[] {
 }
 
 /** Rejects with a CommandError when a flag or variable is invalid. */
-export async function readGlobals(program: Command, io: Io): Promise<Globals> {
+export async function readGlobals(program: Command, io: Io, action = program): Promise<Globals> {
   const flags = withVariables(program, io);
   const endpoints = await endpointsOf(flags);
   const tls = readTls({ ...flags, endpoints }, { forceTls: !flags.insecureTransport });
@@ -82,7 +82,7 @@ export async function readGlobals(program: Command, io: Io): Promise<Globals> {
     endpoints,
     dialTimeoutMs: duration('dial-timeout', flags.dialTimeout),
     commandTimeoutMs: duration('command-timeout', flags.commandTimeout),
-    format: formatOf(flags.writeOut, program),
+    format: formatOf(flags.writeOut, action),
     hex: flags.hex,
     debug: flags.debug,
     tls,
@@ -120,8 +120,8 @@ function readBoolean(variable: string, text: string): boolean {
   }
 }
 
-function formatOf(text: string, { args: [command, subcommand] }: Command): Format {
-  if (isExportFormat(text) && command === 'config' && subcommand === 'show') return text;
+function formatOf(text: string, action: Command): Format {
+  if (isExportFormat(text) && action.name() === 'show' && action.parent?.name() === 'config') return text;
   if ((FORMATS as readonly string[]).includes(text)) return text as Format;
   throw new CommandError('unsupported output format', Exit.BAD_FEATURE);
 }

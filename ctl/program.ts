@@ -64,8 +64,8 @@ async function addGlobals(program: Command, context: Context, choice: Choice, gr
   }
   for (const option of globalOptions()) program.addOption(option.hideHelp());
   program.addHelpText('after', topHelp);
-  program.hook('preAction', async () => {
-    context.globals = await readGlobals(program, context.io);
+  program.hook('preAction', async (_, action) => {
+    context.globals = await readGlobals(program, context.io, action);
     if (context.globals.debug) context.warn(`endpoints: ${context.globals.endpoints.join(', ')}`);
     if (group?.offline !== true) await context.loadClient();
   });

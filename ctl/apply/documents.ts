@@ -30,6 +30,6 @@ export function checkEntries(entries: Entry[], path: string, line: number): Entr
   return rejectAt(
     path,
     line,
-    `${JSON.stringify(formatPropertyName(hidden.steps))} is both a value and a list or map in this document`,
+    `${JSON.stringify(formatPropertyName(hidden.steps))} conflicts with another setting of that name in this document`,
   );
 }

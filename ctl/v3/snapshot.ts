@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { fieldLine } from '../output/fields.ts';
-import { printLines, printListing, unsupported } from '../output/print.ts';
+import { isExportFormat, printLines, printListing, unsupported } from '../output/print.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { expectArguments, integer } from './numbers.ts';
 import { receiveSnapshot } from './receive-snapshot.ts';
@@ -86,7 +86,7 @@ async function save(context: Context, args: readonly string[]): Promise<void> {
 async function status(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'snapshot status requires exactly one argument');
   const { format } = context.globals;
-  if (format === 'protobuf') throw unsupported(format);
+  if (format === 'protobuf' || isExportFormat(format)) throw unsupported(format);
   const { statusLines } = await import('../../server/storage/snapshot/status-text.ts');
   const { snapshotStatus } = await import('../../server/storage/snapshot/status.ts');
   const { backupSource } = await import('../../server/storage/snapshot/backup-source.ts');

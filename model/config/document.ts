@@ -63,11 +63,17 @@ export function createValueSeparator(all: readonly Entry[]): (entry: Entry) => E
   };
 }
 
-/** Returns a value that readers would not see, because other entries are nested under it. */
+/** Returns a value that a reader would lose, because other entries are nested under it or have the same name. */
 export function findHiddenValue(entries: readonly Entry[]): Entry | undefined {
   const pathOf = (steps: readonly Step[]): string => JSON.stringify(steps.map(({ name }) => name));
   const parents = new Set(entries.flatMap(({ steps }) => steps.map((_, at) => pathOf(steps.slice(0, at)))));
-  return entries.find(({ steps, marker }) => !marker && parents.has(pathOf(steps)));
+  const leaves = entries.filter(({ marker }) => marker !== 'list');
+  const byPath = new Map(leaves.map(({ steps }) => [pathOf(steps), formatKey({ steps })]));
+  const byName = new Map(leaves.map(({ steps }) => [formatPropertyName(steps), formatKey({ steps })]));
+  return leaves.find(({ steps, marker }) => {
+    const [path, key] = [pathOf(steps), formatKey({ steps })];
+    return (!marker && parents.has(path)) || byPath.get(path) !== key || byName.get(formatPropertyName(steps)) !== key;
+  });
 }
 
 export function toKeys(entries: Iterable<Entry>): Map<string, string> {

@@ -255,7 +255,12 @@ describe('a request to /config', () => {
     const name = fc.array(text, { minLength: 1, maxLength: 3 }).map((parts) => parts.join('.'));
     fc.assert(
       fc.property(fc.array(fc.tuple(name, text), { maxLength: 6 }), (properties) => {
-        const tree = finish(buildTree(new Map(properties)));
+        const tree = finish(
+          buildTree(
+            properties.map(([key, value]) => ({ key, name: key, value })),
+            new Map(properties),
+          ),
+        );
         const json = JSON.stringify(JSON.parse([...writeJson(tree)].join('')));
         const yaml = [...writeYaml(tree)].join('');
         for (const version of ['1.1', '1.2'] as const) expect(JSON.stringify(parse(yaml, { version }))).toBe(json);
