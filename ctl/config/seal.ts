@@ -1,4 +1,4 @@
-/** config encrypt and config decrypt: values that only applications with a key file can read. They need no store. */
+/** config encrypt, decrypt and reencrypt: values that only applications with a key file can read. */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
 import { isSealed } from '../../model/config/sealed-text.ts';
@@ -44,6 +44,18 @@ Example:
   $ rosterctl get /config/web/password --print-value-only |
       rosterctl config decrypt --secret-key-file team.key`;
 
+const REENCRYPT_HELP = `
+Distribute the new key file first. Keys keep their leases, and a concurrent
+change is never overwritten. A prefix with releases gets a new release, and must
+have no canary in progress. Earlier releases still need the old key.
+
+Leaves alone {cipher} values, and values whose key is not in the key file. Exits
+with 1 if a value cannot be decrypted or is managed by rosterctl apply; pipe the
+files of such values through config encrypt --renew.
+
+Example:
+  $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
+
 export function addSealCommand(config: Command, context: Context): void {
   config
     .command('encrypt')
@@ -59,6 +71,17 @@ export function addSealCommand(config: Command, context: Context): void {
     .option(...KEY_FILE)
     .addHelpText('after', DECRYPT_HELP)
     .action((flags: SealFlags) => run(context, { ...flags, open: true }));
+  config
+    .command('reencrypt')
+    .description('Re-encrypts the secrets under a prefix with the newest key')
+    .argument('<prefix>')
+    .option(...KEY_FILE)
+    .option('--plan', 'list the keys without changing them; exit with 2 if there are any')
+    .addHelpText('after', REENCRYPT_HELP)
+    .action(async (prefix: string, flags: SealFlags & { plan?: true }) => {
+      const { reencrypt } = await import('./reencrypt.ts');
+      await reencrypt(context, prefix, await readSecretKeys(requireKeyFile(flags)), flags.plan === true);
+    });
   // A command of its own rather than a commander alias, because only this name accepts --open.
   config
     .command('seal', { hidden: true })
@@ -70,8 +93,14 @@ export function addSealCommand(config: Command, context: Context): void {
     .action((flags: SealFlags) => run(context, flags));
 }
 
-async function run(context: Context, { secretKeyFile: file, newKey, open, renew }: SealFlags): Promise<void> {
-  if (file === undefined) throw new CommandError('--secret-key-file is required', Exit.BAD_ARGUMENTS);
+function requireKeyFile({ secretKeyFile }: SealFlags): string {
+  if (secretKeyFile === undefined) throw new CommandError('--secret-key-file is required', Exit.BAD_ARGUMENTS);
+  return secretKeyFile;
+}
+
+async function run(context: Context, flags: SealFlags): Promise<void> {
+  const { newKey, open, renew } = flags;
+  const file = requireKeyFile(flags);
   const modes = Object.entries({ '--new-key': newKey, '--open': open, '--renew': renew })
     .filter(([, value]) => value !== undefined)
     .map(([flag]) => flag);

@@ -4,11 +4,13 @@
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
-import type { Write } from '../store.ts';
+import { type Entry, listEntries, type Store, type Write } from '../store.ts';
+
+const RECORDS_PREFIX = '/roster/apply/';
 
 /** The double slash ends the prefix, so that the records of `/a/` do not include those of `/a/b/`. */
 export const appliedStart = (name: string, prefix: ByteText): ByteText =>
-  `/roster/apply/${encodeUtf8(name)}/${prefix}/`;
+  `${RECORDS_PREFIX}${encodeUtf8(name)}/${prefix}/`;
 
 /** `hash`: SHA-256 of the value. `written`: false if the key had that value before `apply` first saw it. */
 export const appliedText = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
@@ -18,4 +20,16 @@ export function recordOwnership(name: string, prefix: ByteText, { key, value }: 
     key: appliedStart(name, prefix) + key.slice(prefix.length),
     value: value === undefined ? undefined : appliedText(sha256(value), true),
   };
+}
+
+/** Resolves with a test of whether a key is as some `apply` left it, under any name and prefix. */
+export async function readManagedTest(store: Store): Promise<(entry: Entry) => boolean> {
+  // A record's key has an extra slash wherever the prefix ended.
+  const identify = (key: ByteText, record: string): string => record + key.split('/').filter(Boolean).join('/');
+  const records = await listEntries(store, RECORDS_PREFIX);
+  const known = new Set(
+    records.map(({ key, value }) => identify(key.slice(key.indexOf('/', RECORDS_PREFIX.length)), value)),
+  );
+  return ({ key, value }) =>
+    [true, false].some((written) => known.has(identify(key, appliedText(sha256(value), written))));
 }

@@ -21,7 +21,7 @@ const RELEASE_BYTES_MAX = 512 * 1024;
 /** etcd's default limit on the conditions of a transaction, and on its writes. */
 const OPERATIONS_MAX = 128;
 /** Leaves room for the records. */
-const KEY_WRITES_MAX = 120;
+export const KEY_WRITES_MAX = 120;
 
 export interface Draft {
   readonly changes: readonly Change[];

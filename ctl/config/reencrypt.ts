@@ -1,0 +1,120 @@
+/** config reencrypt: moves the secrets under a prefix to the newest key of a key file. */
+import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import type { ByteText } from '../../model/byte-text.ts';
+import { SEALED } from '../../model/config/sealed-text.ts';
+import { ownPrefixAt } from '../../model/prefixes.ts';
+import { readManagedTest } from '../../model/releases/applied.ts';
+import { listAncestors } from '../../model/releases/key-layout.ts';
+import { type Change, findDrift } from '../../model/releases/plan.ts';
+import { assertNoCanary, commit, KEY_WRITES_MAX, prepareRelease } from '../../model/releases/publication.ts';
+import { type Entry, readIfPermitted } from '../../model/store.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { folderOf } from '../keys/children.ts';
+import { unsupported } from '../output/print.ts';
+import { rethrowForUser } from '../releases/errors.ts';
+import { getAuthor } from '../releases/publish.ts';
+import { loadConfiguration, openReader, openStore } from '../releases/releases.ts';
+import { shownKey } from '../state/change-text.ts';
+import { DIFFERS, plural } from '../state/plan.ts';
+
+type Renewal = Change & { readonly before: Entry };
+
+export async function reencrypt(context: Context, text: string, keys: SecretKeys, isPlan: boolean): Promise<void> {
+  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  const prefix = folderOf({ prefix: text, separator: '/' });
+  const own = ownPrefixAt(prefix);
+  if (own !== undefined)
+    throw new CommandError(`the prefix must not overlap ${own}, which is reserved for Roster`, Exit.BAD_ARGUMENTS);
+  const entries = [...(await openReader(context).readEntries(prefix).catch(rethrowForUser)).values()];
+  if (entries.length === 0) throw new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
+  const released = await findReleased(context, entries).catch(rethrowForUser);
+  const { renewals, failures } = await planRenewals(context, entries, keys);
+  for (const { key } of renewals) context.print(`~ ${shownKey(key)}`);
+  if (renewals.length === 0) context.print('Nothing to change.');
+  else if (isPlan) {
+    context.print('Plan only: nothing was changed.');
+    context.exitCode = DIFFERS;
+  } else {
+    const message = context.globals.message || `Re-encrypt with key ${keys.names[0]}`;
+    context.because(message);
+    for (const each of released) {
+      const changes = renewals.filter(({ key }) => key.startsWith(each));
+      await publish(context, each, changes, message).catch(rethrowForUser);
+    }
+    for (const renewal of renewals) {
+      if (!released.some((each) => renewal.key.startsWith(each))) await write(context, renewal);
+    }
+    context.print(`Re-encrypted ${plural(renewals.length, 'value')} with key ${keys.names[0]}.`);
+    context.print('Earlier releases, snapshots and backups still need the old key.');
+  }
+  if (failures > 0) throw new CommandError(`cannot re-encrypt ${plural(failures, 'value')}; keep the old key`);
+}
+
+/** The configurations that contain the entries. Rejects during a canary, whose promotion could bring back an old key. */
+async function findReleased(context: Context, entries: readonly Entry[]): Promise<ByteText[]> {
+  const released: ByteText[] = [];
+  for (const prefix of new Set(entries.flatMap(({ key }) => listAncestors(`${key}/`)))) {
+    if (released.some((outer) => prefix.startsWith(outer))) continue;
+    const state = await readIfPermitted(openStore(context), openReader(context).readState(prefix));
+    if (state === undefined || state.kind === 'unreleased') continue;
+    assertNoCanary(state);
+    released.push(prefix);
+  }
+  return released;
+}
+
+async function planRenewals(context: Context, entries: readonly Entry[], keys: SecretKeys) {
+  const store = openStore(context);
+  const isManaged = await readIfPermitted(store, readManagedTest(store));
+  if (isManaged === undefined)
+    context.warn(
+      'Warning: no permission to find the keys that rosterctl apply manages; it will report them as conflicts',
+    );
+  const renewals: Renewal[] = [];
+  let failures = 0;
+  for (const before of entries) {
+    const skip = (reason: string): void => context.warnOnce(`skipped ${shownKey(before.key)}: ${reason}`);
+    try {
+      const value = before.value.replace(SEALED, (sealed, name: string) => {
+        const age = keys.names.indexOf(name);
+        if (age < 0) skip(`key ${name} is not in the key file`);
+        return age > 0 ? keys.renew(sealed) : sealed;
+      });
+      if (value === before.value) continue;
+      // Otherwise the next apply would conflict, and with --force restore the old ciphertext.
+      if (isManaged?.(before))
+        throw new CommandError('managed by rosterctl apply; pipe its file through config encrypt --renew and apply it');
+      renewals.push({ key: before.key, before, value });
+    } catch (error) {
+      skip((error as Error).message);
+      failures++;
+    }
+  }
+  return { renewals, failures };
+}
+
+async function publish(context: Context, prefix: ByteText, changes: readonly Change[], message: string): Promise<void> {
+  for (let at = 0; at < changes.length; at += KEY_WRITES_MAX) {
+    const configuration = await loadConfiguration(context, prefix);
+    const draft = { changes: changes.slice(at, at + KEY_WRITES_MAX), message, by: getAuthor(context) };
+    const publication = prepareRelease(configuration, draft);
+    if (!(await commit(openStore(context), publication))) throw overtaken(prefix);
+    const { length } = findDrift(configuration);
+    const drift = length === 0 ? '' : `, including ${plural(length, 'drifted key')}`;
+    context.print(`Published release ${publication.release} of ${shownKey(prefix)}${drift}.`);
+  }
+}
+
+async function write(context: Context, { key, value, before: { modRevision } }: Renewal): Promise<void> {
+  const isWritten = await openStore(context).commit({
+    conditions: [{ key, operator: 'equals', modRevision }],
+    writes: [{ key, value, lease: 'keep' }],
+  });
+  if (!isWritten) throw overtaken(key);
+}
+
+function overtaken(key: ByteText): CommandError {
+  const failure = new CommandError(`${shownKey(key)} changed after it was read, and was not overwritten`);
+  failure.hint = 'run the command again to re-encrypt the remaining values';
+  return failure;
+}
