@@ -9,7 +9,7 @@ export function ownName(env: Readonly<Record<string, string | undefined>> = proc
 }
 
 /** The name of an agent, which writes without being asked: its account says nothing about who it is. */
-export function agentName(program: 'registrator' | 'confd'): string {
+export function agentName(program: 'registrator' | 'confd' | 'exec'): string {
   return nameHere(program);
 }
 

@@ -3,9 +3,9 @@
  * in command/.
  */
 
-import { Command, CommanderError } from 'commander';
+import { Command } from 'commander';
 import { similarNames } from '../core/util/similar-names.ts';
-import { type CliContext, UsageError } from './command/context.ts';
+import { type CliContext, quiet, reportUsageError, UsageError } from './command/context.ts';
 import { parseRegistryUri, withOwnFlags } from './command/registry-uri.ts';
 import { type AgentFlags, addAgentFlags, filesFormatOption, runAgent } from './command/run-agent.ts';
 import { addExecFlags, type ExecFlags, runWrapped } from './command/run-exec.ts';
@@ -33,10 +33,7 @@ export async function runRegistrator(argv: readonly string[], context: CliContex
     await command.parseAsync(words, { from: 'user' });
     return status;
   } catch (error) {
-    if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2;
-    if (!(error instanceof UsageError)) throw error;
-    (context.writeError ?? ((text) => process.stderr.write(text)))(`error: ${error.message}\n`);
-    return 2;
+    return reportUsageError(error, context);
   }
 }
 
@@ -97,13 +94,6 @@ export function registratorCommand(context: CliContext, done: (status: number) =
   quiet(validate, context);
 
   return command.addCommand(exec).addCommand(explain).addCommand(validate);
-}
-
-function quiet(command: Command, context: CliContext): void {
-  command.exitOverride().configureOutput({
-    ...(context.write === undefined ? {} : { writeOut: context.write }),
-    ...(context.writeError === undefined ? {} : { writeErr: context.writeError }),
-  });
 }
 
 /** Flags given before the name of a command also apply, unless they are given again after it. */

@@ -7,6 +7,7 @@ import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 /** `roster`: runs a command. Handles what concerns the process: signals, exit codes and fatal errors. */
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
+import type { CliContext } from '../registrator/cli.ts';
 import { AuditLog } from './config/audit-log.ts';
 import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
@@ -24,6 +25,7 @@ const help = `usage: roster COMMAND [flags]
   serve         run a cluster member with etcd-compatible APIs and flags
   registrator   register services from Docker, files, or a wrapped command
                 (registrator exec -- COMMAND)
+  exec          run a command with its configuration as environment variables
   confd         render configuration files from keys and keep them up to date
   dev           run a local demo with a cluster, an agent, and a renderer
   init          generate a member's configuration file and systemd unit
@@ -55,21 +57,8 @@ type Command = (args: string[]) => Promise<number>;
 const commands: Readonly<Record<string, Command>> = {
   serve,
   dev,
-  async registrator(args) {
-    const started = endAtSignals();
-    const { runRegistrator } = await import('../registrator/cli.ts');
-    const manager = await connectServiceManager();
-    started();
-    // The command has its own handlers for a graceful stop. These are removed, so that a second signal ends the
-    // process.
-    const stopping = () => {
-      for (const name of STOP_SIGNALS) process.off(name, stopping);
-      manager.stopping();
-    };
-    for (const name of STOP_SIGNALS) process.on(name, stopping);
-    const onHandedOver = (): void => void setTimeout(() => process.exit(0), HANDOVER_EXIT_MS).unref();
-    return runRegistrator(args, { onReady: () => manager.ready(), onHandedOver, openLog: createLogger });
-  },
+  registrator: (args) => runWithOwnSignals(args, async () => (await import('../registrator/cli.ts')).runRegistrator),
+  exec: (args) => runWithOwnSignals(args, async () => (await import('../registrator/exec-cli.ts')).runExecCli),
   async confd(args) {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
     const { signal, manager, onReady } = await managed();
@@ -116,6 +105,26 @@ const commands: Readonly<Record<string, Command>> = {
     ),
   help: async () => say(help),
 };
+
+/** For commands that handle stop signals themselves once they are loaded. */
+async function runWithOwnSignals(
+  args: string[],
+  load: () => Promise<(args: string[], context: CliContext) => Promise<number>>,
+): Promise<number> {
+  const started = endAtSignals();
+  const run = await load();
+  const manager = await connectServiceManager();
+  started();
+  // The command has its own handlers for a graceful stop. These are removed, so that a second signal ends the
+  // process.
+  const stopping = () => {
+    for (const name of STOP_SIGNALS) process.off(name, stopping);
+    manager.stopping();
+  };
+  for (const name of STOP_SIGNALS) process.on(name, stopping);
+  const onHandedOver = (): void => void setTimeout(() => process.exit(0), HANDOVER_EXIT_MS).unref();
+  return run(args, { onReady: () => manager.ready(), onHandedOver, openLog: createLogger });
+}
 
 function say(text: string): number {
   process.stdout.write(text);

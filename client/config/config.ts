@@ -79,6 +79,9 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #instance: Instance | undefined;
   /** Undefined if the program has not said who it is, or may not read releases. */
   #releases: ReleaseSubscription | undefined;
+  /** Evaluates the latest keys again, without reading them. */
+  #reevaluate: (() => Promise<void>) | undefined;
+  #evaluation: Promise<unknown> = Promise.resolve();
 
   constructor(client: KeyCalls, prefixes: string | readonly string[], options: ConfigOptions<T>) {
     checkConfig('config', options);
@@ -119,8 +122,9 @@ export class Config<T = ConfigTree> extends Live<T> {
       while (!signal.aborted) {
         const read = await readConfirmed(this.mirrorOptions(signal), () => this.#read(signal));
         if (read === undefined) return;
+        this.#reevaluate = () => this.#useInTurn(read.snapshot, signal);
         const keysChanged = await this.#followKeyFile();
-        await this.#use(read.snapshot, signal);
+        await this.#reevaluate();
         await within(signal, (until) => {
           const changed = waitForChange(this.#client, read.lists, this.mirrorOptions(until));
           return keysChanged === undefined ? changed : Promise.race([changed, keysChanged(until)]);
@@ -128,8 +132,34 @@ export class Config<T = ConfigTree> extends Live<T> {
         await sleep(SETTLE_MS, signal);
       }
     } finally {
-      this.#releases?.close();
+      void this.#releases?.close();
     }
+  }
+
+  /** Rejects the canaries in use and returns to the keys, even during an outage. Returns false if it cannot, or none is in use. */
+  protected async rejectCanaries(reason: Error): Promise<boolean> {
+    if (this.#reevaluate === undefined || !this.#releases?.rejectRunning(reason)) return false;
+    return this.#reevaluate().then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** `report` tells the store which releases the current value belongs to. */
+  protected scheduleReport(report: () => void): void {
+    report();
+  }
+
+  /** Like `close`, but waits until the reports are removed, so that the client can be closed next. */
+  protected async leave(): Promise<void> {
+    this.close();
+    await this.#releases?.close();
+  }
+
+  #useInTurn(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+    const used = this.#evaluation.then(() => this.#use(snapshot, signal));
+    this.#evaluation = used.catch(() => {});
+    return used;
   }
 
   /** Uses the canaries of this instance if they are valid, or else the keys. */
@@ -142,11 +172,11 @@ export class Config<T = ConfigTree> extends Live<T> {
     for (const running of attempts.filter(({ length }) => length > 0)) {
       const loaded = await releases!.loadCanary(snapshot, running, signal);
       const error = loaded instanceof Error ? loaded : await this.tried(loaded);
-      if (error === undefined) return releases!.report(running, rejection, this.problem);
+      if (error === undefined) return this.scheduleReport(releases!.settle(running, rejection, this.problem));
       rejection ??= error;
     }
     await this.received(snapshot, () => this.#startEarlier(snapshot, signal));
-    releases?.report([], rejection, this.problem);
+    if (releases !== undefined) this.scheduleReport(releases.settle([], rejection, this.problem));
   }
 
   /** Keys that somebody has broken must not keep a program from starting: releases have values that have worked. */
@@ -243,7 +273,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (await releases.dropDenied(signal)) return releases.ranges().length < length;
     const prefixes = this.#prefixes.map((prefix) => CONFIGURATIONS_PREFIX + prefix).join(', ');
     process.emitWarning(`cannot read releases for this configuration: ${message}: ${prefixes}`, 'RosterWarning');
-    releases.close();
+    void releases.close();
     this.#releases = undefined;
     return true;
   }

@@ -60,10 +60,11 @@ export class ReleaseReporter {
     if (this.#content() !== before || this.#shared === undefined) void this.#write();
   }
 
-  close(): void {
+  async close(): Promise<void> {
     if (--this.#users > 0) return;
     reports.get(this.#client)?.delete(this.#instance.name);
     this.#ended.abort();
+    await Promise.all([this.#shared?.close(), ...Array.from(this.#scoped.values(), (key) => key.close())]);
   }
 
   #content(): string {

@@ -45,6 +45,10 @@ export class ReleaseSubscription {
   readonly #service: string | undefined;
   #ranges: readonly RangeRequest[];
   #assignments: readonly LayerAssignment[] = [];
+  #running: readonly LayerAssignment[] = [];
+  /** By prefix: the last canary that was valid, but failed in use. */
+  readonly #failed = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
+  #closed: Promise<void> | undefined;
   #startedWith: Fallback['runs'] | undefined;
 
   constructor(client: KeyCalls, prefixes: readonly string[], instance: Instance, service: string | undefined) {
@@ -98,6 +102,8 @@ export class ReleaseSubscription {
     const layers = [...snapshot.layers];
     for (const [i, { prefix, canary }] of this.#assignments.entries()) {
       if (canary === undefined || !prefixes.includes(prefix)) continue;
+      const failed = this.#failed.get(prefix);
+      if (failed?.release === canary) return failed.reason;
       const layer = await this.#applyCanary({ prefix, values: layers[i]!.values }, canary, signal);
       if (layer instanceof Error) return layer;
       layers[i] = layer;
@@ -127,29 +133,39 @@ export class ReleaseSubscription {
     return [build(() => false), ...single, ...(single.length > 1 ? [build(() => true)] : [])];
   }
 
-  /** Must be called before {@link report} if the application started with a fallback. */
+  /** Must be called before {@link settle} if the application started with a fallback. */
   startedWith(runs: Fallback['runs']): void {
     this.#startedWith = runs;
   }
 
-  /** `running`: the canaries in use. `rejection`: why the others are not. `keysError`: why the keys cannot be used. */
-  report(running: readonly string[], rejection: Error | undefined, keysError: Error | undefined): void {
-    for (const assignment of this.#assignments) {
+  /** Returns false if no canary is in use. */
+  rejectRunning(reason: Error): boolean {
+    for (const { prefix, canary } of this.#running) this.#failed.set(prefix, { release: canary, reason });
+    return this.#running.length > 0;
+  }
+
+  /**
+   * Records the outcome, and returns a function that reports it. `running`: the canaries in use. `rejection`: why the
+   * others are not. `keysError`: why the keys cannot be used.
+   */
+  settle(running: readonly string[], rejection: Error | undefined, keysError: Error | undefined): () => void {
+    this.#running = this.#assignments.filter(({ prefix }) => running.includes(prefix));
+    const outcomes = this.#assignments.map((assignment) => {
       const { prefix, canary } = assignment;
       const canaryError = running.includes(prefix) ? undefined : rejection;
       const error = canary !== undefined && canaryError === undefined ? undefined : keysError?.message;
       const outcome = describeOutcome(assignment, { canaryError: canaryError?.message, error });
-      this.#reporter.update(
-        prefix,
-        { ...outcome, runs: outcome.runs ?? this.#startedWith?.get(prefix) },
-        this.#service,
-      );
-    }
+      return [prefix, { ...outcome, runs: outcome.runs ?? this.#startedWith?.get(prefix) }] as const;
+    });
     this.#startedWith = undefined;
+    return () => {
+      for (const [prefix, outcome] of outcomes) this.#reporter.update(prefix, outcome, this.#service);
+    };
   }
 
-  close(): void {
-    this.#reporter.close();
+  close(): Promise<void> {
+    this.#closed ??= this.#reporter.close();
+    return this.#closed;
   }
 
   async #applyCanary({ prefix, values }: Layer, release: number, signal: AbortSignal): Promise<Layer | Error> {

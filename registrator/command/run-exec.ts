@@ -3,17 +3,18 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
-import { type ExecOptions, runExec } from '../exec/exec.ts';
+import { type ExecOptions, identifyService, runExec } from '../exec/exec.ts';
 import { CHECK_INTERVAL_MIN_MS } from '../files/definition.ts';
 import { CHECK_DEFAULTS } from '../health/check.ts';
 import type { CheckDefinition } from '../health/definition.ts';
+import { addConfigFlags, type ConfigFlags, killAfterOption, openConfig } from './config-flags.ts';
 import { type CliContext, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { type StoreFlags, storeSettings } from './store-flags.ts';
 import { attribute, duration, keyPart, wholeNumber } from './values.ts';
 
-export interface ExecFlags extends ServiceFlags, StoreFlags {
+export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags {
   name?: string;
   id?: string;
   port?: number;
@@ -28,7 +29,7 @@ export interface ExecFlags extends ServiceFlags, StoreFlags {
 }
 
 export function addExecFlags(command: Command): Command {
-  return command
+  return addConfigFlags(command, 'the service ID')
     .optionsGroup('Command:')
     .option('--name <name>', "service name (default: the command's file name)", keyPart)
     .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', keyPart)
@@ -44,11 +45,7 @@ export function addExecFlags(command: Command): Command {
       duration,
       0,
     )
-    .option(
-      '--kill-after <time>',
-      'kill the command if it is still running this long after the stop signal (default: never)',
-      duration,
-    )
+    .addOption(killAfterOption())
     .option('--no-overrides', 'ignore operator overrides in the store')
     .optionsGroup('Health checks:')
     .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
@@ -115,7 +112,10 @@ export async function runWrapped(
   const identity = `exec:${flags.name ?? words[0]}:${flags.id ?? wanted}`;
   const { hostname: node, ttlSeconds } = options;
   try {
+    const { id: defaultInstance, name: service } = identifyService(options);
+    const fixed = { PORT: String(options.port) };
     return await runExec(options, {
+      config: await openConfig(client, flags, { inherited: env, fixed, defaultInstance, service }),
       registry: store.registry,
       records: client !== undefined,
       markers: client,

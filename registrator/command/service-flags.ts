@@ -1,12 +1,11 @@
 /** Flags for the names, addresses and keys of services, which the agent and `exec` share. */
-import { type Command, Option } from 'commander';
-import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
+import type { Command } from 'commander';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../address/rules.ts';
 import type { AgentOptions } from '../agent.ts';
 import { splitList } from '../metadata/settings.ts';
 import { defaultLayouts, LAYOUT_NAMES, type Layout, parseLayout } from '../write/layouts.ts';
-import { type LogFlags, UsageError } from './context.ts';
+import { addLogFlags, type LogFlags, UsageError } from './context.ts';
 import { nodeId } from './node-id.ts';
 import { each, hostPart, ipAddress, readWith, wholeNumber } from './values.ts';
 
@@ -23,7 +22,7 @@ export interface ServiceFlags extends LogFlags {
 }
 
 export function addServiceFlags(command: Command): Command {
-  return command
+  command
     .optionsGroup('Services:')
     .option(
       '--hostname <name>',
@@ -62,14 +61,8 @@ export function addServiceFlags(command: Command): Command {
       'how long registrations remain if the agent stops renewing them',
       wholeNumber(1, 86_400),
       15,
-    )
-    .optionsGroup('Operation:')
-    .addOption(
-      new Option('--log-level <level>', 'minimum log level').choices([...LOG_LEVELS, 'silent']).default('info'),
-    )
-    .addOption(
-      new Option('--log-format <format>', 'log format; console is human-readable').choices(LOG_FORMATS).default('json'),
     );
+  return addLogFlags(command);
 }
 
 function checkedLayout(text: string): string {

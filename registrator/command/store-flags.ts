@@ -24,12 +24,12 @@ import { readWith } from './values.ts';
 
 export type StoreFlags = ConnectionSettings;
 
-export function addStoreFlags(command: Command): Command {
+export function addStoreFlags(command: Command, { redis = true } = {}): Command {
   return command
     .optionsGroup('Cluster (also settable as environment variables, such as ETCDCTL_ENDPOINTS):')
     .option(
       '--endpoints <list>',
-      `comma-separated cluster endpoints, or redis://host:port (default: ${DEFAULT_ENDPOINT})`,
+      `comma-separated cluster endpoints${redis ? ', or redis://host:port' : ''} (default: ${DEFAULT_ENDPOINT})`,
       readWith(parseEndpoints),
     )
     .option('--user <name:password>', 'authenticate as this user')
@@ -64,8 +64,8 @@ export function storeSettings(given: StoreFlags, env: Environment, log: Logger):
 }
 
 /** @throws UsageError if a flag or variable cannot be used */
-export function openStore(settings: StoreSettings): Client {
-  return asUsageError(() => new Client({ ...settings, author: agentName('registrator') }));
+export function openStore(settings: StoreSettings, program: 'registrator' | 'exec' = 'registrator'): Client {
+  return asUsageError(() => new Client({ ...settings, author: agentName(program) }));
 }
 
 /** Returns a function that connects to the same store as somebody else. */
@@ -74,7 +74,7 @@ export function storeForOthers({ endpoints: list, tls }: StoreSettings): (creden
   return (credentials) => new Client({ endpoints: list, ...(tls && { tls }), author, ...credentials });
 }
 
-function asUsageError<T>(attempt: () => T): T {
+export function asUsageError<T>(attempt: () => T): T {
   try {
     return attempt();
   } catch (error) {

@@ -1,13 +1,12 @@
 /**
  * `roster registrator exec`: runs one command as a service. The service is registered when the command listens, drained
- * before a stop signal is passed on, and removed when the command ends. It can be process 1 of a container.
+ * before a stop signal is passed on, and removed when the command ends.
  */
 
 import { basename } from 'node:path';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { collectOrphans } from '../../lib/host/orphans.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { formatDefaultId } from '../../model/services/instance.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../agent.ts';
@@ -17,21 +16,13 @@ import { tcpProbe } from '../health/probes.ts';
 import { watchOverrides } from '../operate/overrides.ts';
 import type { Service, ServiceChange } from '../service.ts';
 import type { Sink, Source, SourceContext } from '../source.ts';
-import { ProcessGroup } from './process-group.ts';
-import { Stop } from './stop.ts';
+import type { CommandConfig } from './command-config.ts';
+import { type Registration, Supervisor } from './supervisor.ts';
 
 const PROBE_INTERVAL_MS = 50;
 const PROBE_TIMEOUT_MS = 1_000;
 /** Limit on the wait for the store before a stop signal is passed on, in milliseconds. */
 export const FAREWELL_MS = 2_000;
-
-/** Signals that end the command. The service is drained first. */
-const STOPS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
-/** Signals that are passed on at once: all others that have a meaning for servers. */
-const PASSED: readonly NodeJS.Signals[] = [
-  ...(['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH', 'SIGCONT', 'SIGTTIN', 'SIGTTOU'] as const),
-  ...(['SIGALRM', 'SIGVTALRM', 'SIGIO', 'SIGURG', 'SIGPWR'] as const),
-];
 
 export interface ExecOptions
   extends Pick<AgentOptions, 'hostname' | 'layouts' | 'ttlSeconds' | 'onChange' | 'address' | 'allowLoopback'> {
@@ -56,6 +47,7 @@ export type ExecParts = AgentStore & {
   /** The store from which overrides are applied. */
   overrides?: KeyCalls | undefined;
   reporter?: NodeReporter | undefined;
+  config?: CommandConfig | undefined;
   /** Source of signals, usually `process`. */
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
   /** Standard streams of the command; default: `inherit`. */
@@ -66,9 +58,8 @@ export type ExecParts = AgentStore & {
 
 /** Runs the command until it ends. Resolves with its exit status, or 128 + n if signal n ended it. */
 export async function runExec(options: ExecOptions, parts: ExecParts): Promise<number> {
-  const { command, port } = options;
-  const { log } = parts;
-  const stopReaping = await collectOrphans(log);
+  const { command, port, killAfterMs } = options;
+  const { log, config, signals, stdio } = parts;
   const service = commandService(options);
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
@@ -98,48 +89,35 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   const overrides = parts.overrides && watchOverrides(parts.overrides, agent, log);
   parts.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
   void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
-  const stop = new Stop({
-    signal: (name) => void group.signal(name),
+  const registration: Registration = {
+    async register(signal) {
+      const listening = await untilListening(options, log, signal);
+      if (listening !== undefined && !signal.aborted) source.report(listening);
+    },
     async drain() {
-      source.drain();
-      if (source.reported && !(await agent.flush(FAREWELL_MS))) {
+      // A service that is not registered has no clients that need time to notice.
+      if (!source.drain()) return 0;
+      if (!(await agent.flush(FAREWELL_MS))) {
         log.warn({}, `no response from the cluster within ${FAREWELL_MS} ms; stopping the command anyway`);
       }
+      return options.drainMs ?? 0;
     },
-    // A service that was never registered has no clients that need time to notice.
-    get drainMs() {
-      return source.reported ? (options.drainMs ?? 0) : 0;
-    },
-    killAfterMs: options.killAfterMs,
-    log,
-  });
-  const unlisten = listen(parts.signals, (name) => void group.signal(name), stop);
-  // The command starts last, because it can cause signals at once.
-  const group = new ProcessGroup(command, { ...process.env, PORT: String(port) }, parts.stdio ?? 'inherit', log);
-  const readiness = new AbortController();
-  const ready = untilListening(options, log, readiness.signal).then((listening) => {
-    if (listening !== undefined && !stop.begun) source.report(listening);
-  });
-  try {
-    const code = await group.ended;
-    stop.close();
-    readiness.abort();
-    await ready;
-    return code;
-  } finally {
-    await Promise.all([agent.close(), overrides?.close(), group.clean()]);
-    unlisten();
-    stopReaping();
-  }
+    close: () => Promise.all([agent.close(), overrides?.close()]),
+  };
+  const env = { ...process.env, PORT: String(port) };
+  return new Supervisor({ command, env, config, registration, killAfterMs, log, signals, stdio }).run();
+}
+
+export function identifyService(options: ExecOptions): Pick<Service, 'id' | 'name'> {
+  const name = options.name ?? basename(options.command[0]);
+  return { id: options.id ?? formatDefaultId(options.hostname, name, options.port, 'tcp'), name };
 }
 
 function commandService(options: ExecOptions): Service | undefined {
-  const name = options.name ?? basename(options.command[0]);
   const ip = ownAddress(options);
   if (ip === undefined) return undefined;
   return {
-    id: options.id ?? formatDefaultId(options.hostname, name, options.port, 'tcp'),
-    name,
+    ...identifyService(options),
     ip,
     port: options.port,
     protocol: 'tcp',
@@ -157,7 +135,7 @@ class CommandSource implements Source {
   #service: Service | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
-  reported = false;
+  #isUp = false;
 
   constructor(service: Service | undefined, checks: readonly CheckDefinition[]) {
     this.#service = service;
@@ -176,13 +154,19 @@ class CommandSource implements Source {
       const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
       this.#service = { ...service, checks };
     }
-    this.reported = service !== undefined;
+    this.#isUp = service !== undefined;
     this.#set('up');
     this.#sink?.ready();
   }
 
-  drain(): void {
-    if (this.reported) this.#set('draining');
+  /** Returns false if the service was not up. */
+  drain(): boolean {
+    if (!this.#isUp) return false;
+    this.#isUp = false;
+    // A restarted command must pass its checks anew.
+    this.#service &&= { ...this.#service, checks: [] };
+    this.#set('draining');
+    return true;
   }
 
   #set(state: 'up' | 'draining'): void {
@@ -190,16 +174,6 @@ class CommandSource implements Source {
   }
 
   async close(): Promise<void> {}
-}
-
-function listen(signals: ExecParts['signals'], pass: (name: NodeJS.Signals) => void, stop: Stop): () => void {
-  const handlers = new Map<NodeJS.Signals, () => void>();
-  for (const name of STOPS) handlers.set(name, () => void stop.signal(name));
-  for (const name of PASSED) handlers.set(name, () => pass(name));
-  for (const [name, handler] of handlers) signals.on(name, handler);
-  return () => {
-    for (const [name, handler] of handlers) signals.off(name, handler);
-  };
 }
 
 /**

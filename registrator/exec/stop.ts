@@ -7,11 +7,13 @@ import type { Logger } from '../../lib/host/log.ts';
 import { StopRequests } from '../../lib/host/stop-requests.ts';
 import { sleep } from '../../lib/host/wait.ts';
 
+/** No service manager watches over a restart, so it needs a limit of its own. */
+export const RESTART_KILL_AFTER_MS = 30_000;
+
 export interface StopParts {
   signal: (name: NodeJS.Signals) => void;
-  /** Publishes that the service is draining. Resolves when the store has acknowledged it, or after a time limit. */
-  drain: () => Promise<void>;
-  drainMs: number;
+  /** Publishes that the service is draining, and resolves with the milliseconds to wait. Undefined without a service. */
+  drain: (() => Promise<number>) | undefined;
   /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
   killAfterMs: number | undefined;
   log: Logger;
@@ -22,6 +24,7 @@ export class Stop {
   readonly #hurry = new AbortController();
   readonly #requests = new StopRequests();
   #begun = false;
+  #isRequested = false;
   #delivered = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -39,27 +42,40 @@ export class Stop {
     this.#hurry.abort();
   }
 
-  /** The first signal starts the drain, the second ends it early, the third kills the command. */
+  restart(): Promise<void> {
+    return this.#begin('SIGTERM', this.#parts.killAfterMs ?? RESTART_KILL_AFTER_MS);
+  }
+
+  /** The first signal starts the drain or joins that of a restart, the second ends it early, the third kills the command. */
   async signal(name: NodeJS.Signals): Promise<void> {
-    const { log, drain, drainMs } = this.#parts;
+    const { log, killAfterMs } = this.#parts;
     if (!this.#requests.isNew(name)) return;
-    if (!this.#begun) {
-      this.#begun = true;
-      log.info({ signal: name, drainMs }, 'draining the service before stopping');
-      await drain();
-      await sleep(drainMs, this.#hurry.signal);
-      if (!this.#hurry.signal.aborted) this.#deliver(name);
+    if (!this.#isRequested) {
+      this.#isRequested = true;
+      await this.#begin(name, killAfterMs);
     } else if (!this.#delivered) {
       this.#hurry.abort();
-      this.#deliver(name);
+      this.#deliver(name, killAfterMs);
     } else {
       log.warn({ signal: name }, 'received another stop signal while the command is still running; killing it');
       this.#parts.signal('SIGKILL');
     }
   }
 
-  #deliver(name: NodeJS.Signals): void {
-    const { killAfterMs, log } = this.#parts;
+  async #begin(name: NodeJS.Signals, killAfterMs: number | undefined): Promise<void> {
+    const { log, drain } = this.#parts;
+    if (this.#begun) return;
+    this.#begun = true;
+    if (drain !== undefined) {
+      const drainMs = await drain();
+      log.info({ signal: name, drainMs }, 'draining the service before stopping');
+      await sleep(drainMs, this.#hurry.signal);
+    }
+    if (!this.#hurry.signal.aborted) this.#deliver(name, killAfterMs);
+  }
+
+  #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
+    const { log } = this.#parts;
     this.#delivered = true;
     this.#parts.signal(name);
     if (killAfterMs === undefined) return;

@@ -47,8 +47,9 @@ describe('what is made from the help texts', () => {
   it('are completions, which offer commands, subcommands and flags', () => {
     const script = `source dist/completion/bash/roster
 try() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _roster; echo "\${COMPREPLY[*]}"; }
-try roster reg; try roster snapshot re; try roster serve --data; try roster registrator exec --dra`;
+try roster reg; try roster snapshot re; try roster serve --data; try roster registrator exec --dra
+try roster exec --sna`;
     const lines = execFileSync('bash', ['-c', script], { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');
-    expect(lines).toEqual(['registrator', 'restore', '--data-dir', '--drain']);
+    expect(lines).toEqual(['registrator', 'restore', '--data-dir', '--drain', '--snapshot']);
   });
 });

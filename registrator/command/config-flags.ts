@@ -1,0 +1,113 @@
+/** Flags for the configuration of a wrapped command, which `roster exec` and `roster registrator exec` share. */
+import { constants } from 'node:os';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { KeyCalls } from '../../client/key-calls.ts';
+import type { ChangeAction, CommandConfig, CommandConfigSettings } from '../exec/command-config.ts';
+import type { EnvironmentRules } from '../exec/environment.ts';
+import { RESTART_KILL_AFTER_MS } from '../exec/stop.ts';
+import { UsageError } from './context.ts';
+import { asUsageError } from './store-flags.ts';
+import { attribute, duration, each, keyPart } from './values.ts';
+
+const GROUP = 'Configuration:';
+
+export interface ConfigFlags extends EnvironmentRules {
+  config?: string[];
+  secretKeyFile?: string;
+  snapshot?: string;
+  onChange: ChangeAction;
+  instance?: string;
+  label?: Record<string, string>;
+  allowEmpty?: boolean;
+}
+
+export function addConfigFlags(command: Command, defaultInstance: string): Command {
+  return command
+    .optionsGroup(GROUP)
+    .option(
+      '--config <prefix...>',
+      'pass the keys under these prefixes as environment variables (db/host becomes DB_HOST); later prefixes take precedence',
+      each(parsePrefix),
+    )
+    .option('--secret-key-file <file>', 'key file for decrypting secrets')
+    .option(
+      '--snapshot <file>',
+      'save the configuration here, and start from it if the cluster is unavailable; secrets stay encrypted',
+    )
+    .option(
+      '--on-change <action>',
+      'restart, ignore (also opts out of canaries), or a signal such as SIGHUP; a signal cannot change an environment, ' +
+        'so new values apply only if the command exits, which restarts it',
+      parseAction,
+      'restart',
+    )
+    .option('--instance <name>', `instance name for canaries (default: ${defaultInstance})`, keyPart)
+    .option('--label <key=value>', 'label for selecting canaries; repeatable', attribute)
+    .option('--env-prefix <text>', 'prefix for variable names, such as APP_', parseName)
+    .option(
+      '--allow-env <name>',
+      'let a key set this protected variable, such as PATH or LD_PRELOAD; repeatable',
+      each(parseName),
+    )
+    .option('--allow-empty', 'accept a configuration without keys')
+    .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
+    .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials')
+    .hook('preAction', requireConfig);
+}
+
+export function killAfterOption(): Option {
+  return new Option(
+    '--kill-after <time>',
+    `kill the command if it is still running this long after the stop signal (default: never, or ${RESTART_KILL_AFTER_MS / 1_000}s for a restart)`,
+  ).argParser(duration);
+}
+
+interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
+  readonly defaultInstance: string;
+  readonly service?: string;
+}
+
+/** Undefined without `--config`. `client` is undefined for a Redis registry. */
+export async function openConfig(
+  client: KeyCalls | undefined,
+  flags: ConfigFlags,
+  { defaultInstance, service, ...variables }: Wrapper,
+): Promise<CommandConfig | undefined> {
+  const { config: prefixes, instance = defaultInstance, label: labels = {}, snapshot, secretKeyFile } = flags;
+  if (prefixes === undefined) return undefined;
+  if (client === undefined) throw new UsageError('--config requires a Roster or etcd cluster');
+  // Loaded on demand, so that the agent starts without it.
+  const { CommandConfig } = await import('../exec/command-config.ts');
+  const options = {
+    ...(flags.onChange !== 'ignore' && { instance, labels, ...(service !== undefined && { service }) }),
+    ...(snapshot !== undefined && { snapshot }),
+    ...(secretKeyFile !== undefined && { secretKeyFile }),
+  };
+  return asUsageError(() => new CommandConfig(client, { ...flags, ...variables, prefixes }, options));
+}
+
+function requireConfig(command: Command): void {
+  if (command.getOptionValue('config') !== undefined) return;
+  const given = command.options.find(
+    (option) => option.helpGroupHeading === GROUP && command.getOptionValueSource(option.attributeName()) === 'cli',
+  );
+  if (given !== undefined) throw new UsageError(`${given.long} requires --config`);
+}
+
+/** An unset shell variable must not select the whole store. */
+function parsePrefix(text: string): string {
+  if (text === '' || text === '/') throw new InvalidArgumentError('Expected a prefix such as /config/web/.');
+  return text;
+}
+
+function parseName(text: string): string {
+  if (/^[A-Za-z_]\w*$/.test(text)) return text;
+  throw new InvalidArgumentError('Expected letters, digits and underscores, with no leading digit.');
+}
+
+function parseAction(text: string): ChangeAction {
+  if (text === 'restart' || text === 'ignore') return text;
+  const signal = text.toUpperCase().replace(/^(?:SIG)?/, 'SIG');
+  if (Object.hasOwn(constants.signals, signal)) return signal as NodeJS.Signals;
+  throw new InvalidArgumentError('Expected restart, ignore, or a signal such as SIGHUP.');
+}

@@ -1,0 +1,163 @@
+/** Real programs under `roster exec` and `roster registrator exec --config`. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
+import { temporaryFolders } from '../ctl/folders.ts';
+import { rosterctl } from '../ctl/run-ctl.ts';
+import { requirePeers } from '../support/peers.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { Actor } from './road/stage.ts';
+
+const P = '/config/web/';
+const SECRET = 'correct-horse';
+const SHELL = 'echo $POOL $DB_PASSWORD; test $POOL -le 40 || exit 3; exec sleep 600';
+const PYTHON = `import os, sys, time
+print(os.environ['POOL'], os.environ['DB_PASSWORD'], flush=True)
+if int(os.environ['POOL']) > 40: sys.exit(3)
+time.sleep(600)`;
+
+const newFolder = temporaryFolders();
+const wrappers: Wrapper[] = [];
+let store: RunningRoster;
+
+class Wrapper extends Actor {
+  #output = '';
+
+  constructor(flags: readonly string[], command: readonly string[]) {
+    super(process.execPath, [rosterMain, ...flags, '--endpoints', store.endpoint, '--config', P, '--', ...command]);
+    this.child.stdout!.on('data', (chunk: Buffer) => {
+      this.#output += chunk.toString();
+    });
+    wrappers.push(this);
+  }
+
+  async prints(...lines: string[]): Promise<void> {
+    await poll(() => this.#output.trim().split('\n')).toEqual(lines);
+  }
+}
+
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
+const publish = (...args: string[]) => ctl('config', 'publish', P, '-m', 'Test', ...args);
+async function readRunning(): Promise<number[]> {
+  const { programs } = JSON.parse((await ctl('config', 'status', P, '-w', 'json')).stdout);
+  return programs.map(({ runs }: { runs: number }) => runs);
+}
+
+beforeEach(async () => {
+  store = await startRoster();
+});
+afterEach(async () => {
+  await Promise.all(wrappers.splice(0).map((wrapper) => wrapper.end('SIGTERM')));
+  await store.stop();
+});
+
+it('takes a Python and a shell program through a crashing canary, a good one, and a start without the store', async (context) => {
+  const { python3 } = requirePeers(context, 'python3');
+  const folder = await newFolder();
+  const keyFile = join(folder, 'team.key');
+  await addSecretKey(keyFile, 'k1');
+  await publish('pool=10', `db/password=${(await readSecretKeys(keyFile)).seal(SECRET)}`);
+  const startAll = () =>
+    Object.entries({ python: [python3, '-c', PYTHON], shell: ['sh', '-c', SHELL] }).map(([name, command]) => {
+      const flags = ['--instance', name, '--label', 'zone=a', '--snapshot', join(folder, name)];
+      return { name, wrapper: new Wrapper(['exec', '--secret-key-file', keyFile, ...flags], command) };
+    });
+  const starts = (...pools: number[]) => pools.map((pool) => `${pool} ${SECRET}`);
+  const programs = startAll();
+  await poll(readRunning).toEqual([1, 1]);
+
+  for (const { name, wrapper } of programs) {
+    await wrapper.prints(...starts(10));
+    expect(await publish('pool=50', '--canary', `instance=${name}`, '--promote-after', '1m')).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(`${name} rejected release .: the command exited with status 3`),
+    });
+    await wrapper.prints(...starts(10, 50, 10));
+  }
+
+  // Neither the promotion nor the new ciphertext changes the environment.
+  await publish('pool=20', '--canary', 'zone=a');
+  await poll(readRunning).toEqual([4, 4]);
+  await ctl('config', 'promote', P);
+  await addSecretKey(keyFile, 'k2');
+  await ctl('config', 'reencrypt', P, '--secret-key-file', keyFile);
+  await poll(readRunning).toEqual([5, 5]);
+  for (const { name, wrapper } of programs) {
+    await wrapper.end('SIGTERM');
+    await wrapper.prints(...starts(10, 50, 10, 20));
+    expect(await wrapper.gone).toBe(143);
+    expect(wrapper.errors + (await readFile(join(folder, name), 'utf8'))).not.toContain(SECRET);
+  }
+  expect(await readRunning()).toEqual([]);
+
+  await store.kill();
+  const restarted = startAll();
+  for (const { wrapper } of restarted) await wrapper.prints(...starts(20));
+  await store.start();
+  await publish('pool=60');
+  for (const { wrapper } of restarted) expect(await wrapper.gone).toBe(3);
+});
+
+it('returns to the stable release if a canary crashes during an outage', async () => {
+  await publish('pool=10');
+  const wrapper = new Wrapper(['exec'], ['sh', '-c', SHELL]);
+  await poll(readRunning).toEqual([1]);
+  await wrapper.prints('10');
+  await publish('pool=20', '--canary', '1');
+  await wrapper.prints('10', '20');
+  await store.kill();
+  wrapper.child.kill('SIGUSR2');
+  await wrapper.prints('10', '20', '10');
+});
+
+it('neither starts nor restarts with an invalid configuration', async () => {
+  expect(await new Wrapper(['exec'], ['true']).gone).toBe(125);
+  expect(await new Wrapper(['exec', '--allow-empty'], ['/no/such/program']).gone).toBe(127);
+  await publish('pool=10');
+  const wrapper = new Wrapper(['exec', '--kill-after', '50ms'], ['sh', '-c', `trap '' TERM; ${SHELL}`]);
+  await wrapper.prints('10');
+  await publish('pool=20', 'token=sealed(k1.abc)');
+  await wrapper.says('TOKEN is encrypted');
+  await publish('pool=30', 'token=plain');
+  await wrapper.prints('10', '30');
+});
+
+it('reports a release after a signal only once the command has restarted', async () => {
+  await publish('pool=10');
+  const script = `trap 'echo HUP $POOL' HUP; trap 'exit 0' USR2; echo $POOL; while [ $((i += 1)) -lt 600 ]; do sleep 1; done`;
+  const wrapper = new Wrapper(['exec', '--on-change', 'HUP'], ['sh', '-c', script]);
+  await wrapper.prints('10');
+  await poll(readRunning).toEqual([1]);
+  await publish('pool=20');
+  await wrapper.prints('10', 'HUP 10');
+  expect(await readRunning()).toEqual([1]);
+  wrapper.child.kill('SIGUSR2');
+  await wrapper.prints('10', 'HUP 10', '20');
+  await poll(readRunning).toEqual([2]);
+});
+
+it('drains a registered command for a restart, and checks the health of its successor', async () => {
+  await publish('status=200', 'port=1');
+  const server = `const { STATUS, PORT } = process.env;
+    process.once('SIGTERM', () => console.log('stopping'));
+    require('http').createServer((_, response) => response.writeHead(+STATUS).end())
+      .listen(PORT, '127.0.0.1', () => console.log(STATUS));
+    if (STATUS !== '200') process.on('SIGTERM', () => process.exit());`;
+  const flags = 'registrator exec --name web --port 0 --ip 127.0.0.1 --check-http / --kill-after 20s'.split(' ');
+  const wrapper = new Wrapper(flags, [process.execPath, '-e', server]);
+  const readAddresses = async () => (await ctl('get', '/services/web/', '--prefix')).stdout;
+  await poll(readAddresses).toContain('127.0.0.1:');
+  await publish('status=204');
+  await wrapper.prints('200', 'stopping');
+  expect(await readAddresses()).toBe('');
+  wrapper.child.kill('SIGUSR2');
+  await poll(readAddresses).toContain('127.0.0.1:');
+  await poll(readRunning).toEqual([2]);
+  expect(await publish('status=500', '--canary', '1', '--promote-after', '2s')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('health'),
+  });
+  await wrapper.prints('200', 'stopping', '204', 'stopping', '500', 'stopping', '204');
+});
