@@ -25,7 +25,7 @@ beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'roster-documents-'));
 });
 afterAll(async () => {
-  await client?.close();
+  client?.close();
   await store?.stop();
   await rm(folder, { recursive: true });
 });
@@ -49,7 +49,7 @@ const get = async (path: string) => (await request(path)).text();
 async function readTrees(app: string, typed = false) {
   const prefixes = [`/config/${app}/`, `/config/${app},p/`];
   const config = await client.config(prefixes, { typed });
-  await config.close();
+  config.close();
   const query = `?resolvePlaceholders=false&typed=${typed}`;
   return [
     config.value,
@@ -113,7 +113,7 @@ describe('a generated document', () => {
             (error: Error) => error,
           );
           if (outcome instanceof Error)
-            return void expect(outcome.message).toMatch(/a\.properties, line 1: .* conflicts with/);
+            return expect(outcome.message).toMatch(/a\.properties, line 1: .* conflicts with/);
           for (const flat of await readFlat(app)) expect(flat).toEqual(data);
           for (const tree of await readTrees(app)) expect(texts(tree)).toEqual(texts(data));
         },
