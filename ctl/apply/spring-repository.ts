@@ -53,12 +53,20 @@ function readSources(
     ...[...stems].flatMap(splitName).flatMap(({ app, profile }) => (app === SHARED ? profile : [])),
     ...read.flatMap(({ documents }) => documents.flatMap(({ profiles }) => profiles)),
   ];
+  const findProfile = (stem: string): Required<Target> | undefined =>
+    splitName(stem).find(({ app, profile }) => app === SHARED || known.includes(profile));
   const findTargets = (path: string, stem: string): Target[] => {
-    const splits = splitName(stem);
-    const certain = splits.find(({ app, profile }) => app === SHARED || known.includes(profile));
-    if (certain !== undefined) return [certain];
+    const certain = findProfile(stem);
+    if (certain !== undefined) {
+      // `load-test.yml` may well be an application.
+      const isGuess = chosen === undefined && certain.app !== SHARED && !stems.has(certain.app);
+      if (isGuess)
+        warn(`${path}: imported as the profile ${certain.profile} of ${certain.app}; choose with --profiles`);
+      return [certain];
+    }
     // Spring's server answers with such a file under both names.
-    const possible = chosen === undefined ? splits.filter(({ app }) => stems.has(app)) : [];
+    const possible =
+      chosen === undefined ? splitName(stem).filter(({ app }) => stems.has(app) && findProfile(app) === undefined) : [];
     for (const { app, profile } of possible) {
       warn(
         `${path}: imported as the application ${stem} and as the profile ${profile} of ${app}; choose with --profiles`,
