@@ -1,4 +1,5 @@
 /** Answers a catalog or health query. With `?index`, it first waits for a change that affects the query. */
+
 import type { Context } from 'hono';
 import { SerialQueue } from '../../api/pacer.ts';
 import { Refusal } from '../../api/refusal.ts';
@@ -18,6 +19,7 @@ import { AnswerCache } from './answer-cache.ts';
 import { SERVER_SERVICE } from './entries.ts';
 import { Indexes } from './indexes.ts';
 import type { Endpoint, Query } from './queries.ts';
+import { SendBudget } from './send-budget.ts';
 import { serialize } from './serialize.ts';
 import { findTopics, isWide, type Topic } from './topics.ts';
 
@@ -33,6 +35,7 @@ export interface CatalogParts extends AccessParts {
 export class Responder {
   readonly #parts: CatalogParts;
   readonly #cache = new AnswerCache();
+  readonly #unsent = new SendBudget();
   /** Building one answer at a time limits memory. Small answers do not wait behind those for the whole catalog. */
   readonly #builds = { wide: new SerialQueue(), narrow: new SerialQueue() };
   #indexes: Indexes | undefined;
@@ -69,6 +72,7 @@ export class Responder {
     const build = (isAbandoned: () => boolean): Promise<Buffer> =>
       this.#build(context, endpoint, { subject, services, onlyPassing }, isAbandoned);
     const body = await this.#cache.get(key, index, () => isClientGone(context), build);
+    this.#unsent.reserve(body, (release) => onClientGone(context, release));
     await waits.pacer.turn();
     return new Response(body, { headers });
   }
