@@ -422,7 +422,10 @@ function makeSources(options: AgentOptions, checks: CheckContext, log: Logger): 
   if (files !== undefined) {
     const ip = (): string | undefined => ownAddress(options);
     sources.push(
-      new FileSource({ folder: files, dialect: options.filesFormat, hostname, ip, tags, checks, consul }, log),
+      new FileSource(
+        { folder: files, dialect: options.filesFormat, stateDir: options.stateDir, hostname, ip, tags, checks, consul },
+        log,
+      ),
     );
   }
   if (docker !== undefined) {

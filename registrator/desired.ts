@@ -9,6 +9,7 @@ import type { Override } from '../model/services/override.ts';
 import type { FlapDamper } from './health/flap-damper.ts';
 import { HostState } from './health/host-state.ts';
 import type { WithdrawalGuard } from './health/withdrawal-guard.ts';
+import { OverrideIndex } from './override-index.ts';
 import type { Service } from './service.ts';
 
 /** Limit on the services in maintenance, which outlasts its service. The oldest entry is dropped first. */
@@ -22,14 +23,6 @@ export function fullName({ name, id }: Pick<Service, 'name' | 'id'>): string {
 /** A Consul service stays in maintenance mode when it is registered again with another name or port. */
 const maintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
 
-/** An override under the ID of an earlier version still applies, unless one under the current ID replaces it. */
-function findOverride(overrides: ReadonlyMap<string, Override>, service: Service): Override {
-  const id = service.consul?.formerId;
-  const current = overrides.get(fullName(service));
-  const former = id === undefined ? undefined : overrides.get(fullName({ name: service.name, id }));
-  return { state: current?.state ?? former?.state, weight: current?.weight ?? former?.weight };
-}
-
 export class DesiredState {
   readonly #log: Logger;
   readonly #onChange: () => void;
@@ -40,7 +33,7 @@ export class DesiredState {
   /** The reasons by service. */
   #maintained = new Map<string, string>();
   #host = new HostState([]);
-  #overrides: ReadonlyMap<string, Override> = new Map();
+  #overrides = new OverrideIndex(new Map(), () => false);
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
   /** Called just before a drain or maintenance ends for the selected services. */
@@ -114,12 +107,13 @@ export class DesiredState {
 
   /** Sets the overrides by {@link fullName}. */
   override(overrides: ReadonlyMap<string, Override>): void {
-    this.onResume(
-      (service) =>
-        findOverride(this.#overrides, service).state !== undefined &&
-        findOverride(overrides, service).state === undefined,
+    const index = new OverrideIndex(overrides, (name) =>
+      [...this.#groups.values()].flat().some((each) => fullName(each) === name),
     );
-    this.#overrides = new Map(overrides);
+    this.onResume(
+      (service) => this.#overrides.find(service).state !== undefined && index.find(service).state === undefined,
+    );
+    this.#overrides = index;
     this.#onChange();
   }
 
@@ -151,7 +145,7 @@ export class DesiredState {
 
   #overridden(service: Service): Service {
     if (this.#draining) return { ...service, state: 'draining' };
-    const { state, weight } = findOverride(this.#overrides, service);
+    const { state, weight } = this.#overrides.find(service);
     const reason = this.#maintained.get(maintenanceKey(service));
     const decided = reason === undefined ? state : 'maintenance';
     if (decided === undefined && weight === undefined) return service;

@@ -1,7 +1,9 @@
 /** service: the subcommands and their flags. */
+
 import { type Command, InvalidArgumentError } from 'commander';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
+import { isFormerId } from '../../model/services/former-id.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../model/services/override.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import {
@@ -84,11 +86,9 @@ function addChangeCommands(service: Command, context: Context): void {
     const { service, targets } = await selectInstances(context, name, ids, flags);
     const { edit } = change;
     if ('weight' in edit && edit.weight !== undefined) warnOfWeight(context, service, targets, edit.weight);
-    if (change === RESUME) {
-      rejectFormerOverride(service, targets);
-      rejectAgentState(targets);
-    }
-    await applyChange(context, targets, change, flags);
+    const all = change === RESUME ? withFormerIds(service, targets) : targets;
+    if (change === RESUME) rejectAgentState(all);
+    await applyChange(context, all, change, flags);
   };
   addWaitFlags(
     add(
@@ -133,18 +133,31 @@ function warnOfWeight(
   }
 }
 
-/** An override under the ID of an earlier version applies on every node, so one instance cannot be resumed alone. */
-function rejectFormerOverride({ name, instances }: ServiceStatus, targets: readonly InstanceStatus[]): void {
-  const others = instances.filter((each) => each.override.state !== undefined && !targets.includes(each));
-  for (const { id, instance } of targets) {
-    const former = others.find((each) => each.id === instance?.consul?.formerId);
-    if (former === undefined) continue;
-    const error = new CommandError(
-      `cannot resume ${quote(id)}: an override applies to its former ID ${quote(former.id)}`,
+/** Adds the former IDs whose overrides withdraw the targets. Throws if that would resume another instance, too. */
+function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceStatus[]): InstanceStatus[] {
+  const others = instances.filter((each) => !targets.includes(each));
+  const had =
+    (id: string) =>
+    ({ instance }: InstanceStatus) =>
+      instance !== undefined && isFormerId(instance, id);
+  const formers = others.filter(
+    ({ id, node, keys, override }) =>
+      override.state !== undefined &&
+      targets.some((target) => had(id)(target) && (keys.length === 0 || node !== target.node)),
+  );
+  for (const former of formers) {
+    const affected = others.filter((each) =>
+      each === former ? each.keys.length > 0 : had(former.id)(each) && !each.override.state,
     );
-    error.hint = `resume that ID of ${quote(name)} first, which affects all nodes that define it`;
+    if (affected.length === 0) continue;
+    const names = listNames(affected.map(({ id }) => id));
+    const error = new CommandError(
+      `cannot resume: the override of the former ID ${quote(former.id)} also applies to ${names}`,
+    );
+    error.hint = 'resume those instances too, or first drain them under their current IDs';
     throw error;
   }
+  return [...targets, ...formers];
 }
 
 /** Only the agent can end a maintenance that was started through its API. */

@@ -1,10 +1,10 @@
 /** The services and nodes that a set of keys describes. The command line and the console both show this. */
 import { append, compareNames } from './group.ts';
 import type { InstanceHold, InstanceStatus } from './instance-status.ts';
+import { listNamedServices } from './named-services.ts';
 import { EVERY_SERVICE } from './node-record.ts';
 import { buildNodeStatus, isRegistered, type NodeStatus, readProcesses } from './node-status.ts';
 import { type FleetRecord, type InstancePart, isInstancePart, type NodePart, readWriterNode } from './records.ts';
-import { listNamedServices } from './rendered.ts';
 import { buildInstances, buildServiceStatus, type LostInstances, type ServiceStatus } from './service-status.ts';
 
 export interface Fleet {

@@ -33,21 +33,6 @@ export function checkRendered(
   return notApplied(report, `the file still lists held instances${named}`);
 }
 
-/** The services that the file asks for by name, so that their absence is a problem. */
-export function listNamedServices({
-  services = {},
-  otherServices,
-  servicesTruncated,
-  state,
-}: PublishedTemplate): string[] {
-  if (otherServices === undefined) return Object.keys(services);
-  if (servicesTruncated) return [];
-  // The template lists all services, and the report omits the empty ones unless the template also names them.
-  return Object.entries(services).flatMap(([name, applied]) =>
-    state === 'failed' || (isSameList(applied, []) && applied.held === undefined) ? name : [],
-  );
-}
-
 /** The IDs of the unhealthy or drained instances that the file was rendered with. */
 export function listUnusable({ services = {} }: PublishedTemplate, service: string): readonly string[] {
   return (Object.hasOwn(services, service) && services[service]?.unusable) || [];

@@ -1,4 +1,5 @@
 /** One service as operators see it. */
+import { isFormerId } from '../services/former-id.ts';
 import { compareNames, groupBy } from './group.ts';
 import { buildInstanceStatus, type InstanceHold, type InstanceState, type InstanceStatus } from './instance-status.ts';
 import type { InstancePart } from './records.ts';
@@ -47,8 +48,14 @@ export function buildServiceStatus(
     lost,
     usedBy,
     healthy,
-    total: lost.reduce((sum, { count }) => sum + count, instances.length),
+    total: lost.reduce((sum, { count }) => sum + count, withoutFormerIds(instances).length),
   };
+}
+
+/** The override of a former ID is listed, so that it can be removed, but it is no additional instance. */
+function withoutFormerIds(all: readonly InstanceStatus[]): InstanceStatus[] {
+  const withdrawn = all.flatMap(({ instance, isInUse }) => (instance?.consul && !isInUse ? instance : []));
+  return all.filter(({ id, keys }) => keys.length > 0 || !withdrawn.some((instance) => isFormerId(instance, id)));
 }
 
 /** Whether load balancers that use weights have nowhere to send traffic, although instances are in use. */
@@ -68,7 +75,8 @@ const PHRASES: readonly (readonly [InstanceState, string])[] = [
 ];
 
 /** Returns `healthy`, or a summary such as `1 unhealthy, 2 in maintenance`. */
-export function summarizeService({ instances, total }: ServiceStatus): string {
+export function summarizeService({ instances: listed, total }: ServiceStatus): string {
+  const instances = withoutFormerIds(listed);
   if (total === 0) return 'no instances';
   const byState = groupBy(instances, ({ state }) => state);
   const phrases = PHRASES.flatMap(([state, phrase]) => {

@@ -26,5 +26,6 @@ function reasonFor(path: string, hasCatalog: boolean): string {
   }
   if (NEEDS_KV.test(path))
     return 'the KV API is not enabled on this agent; start it with --consul-kv PREFIX and an etcd v3 store';
+  if (path.startsWith('/v1/agent/force-leave/')) return 'remove a failed node with "rosterctl node forget"';
   return 'this Consul API endpoint is not supported';
 }

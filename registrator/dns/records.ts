@@ -85,7 +85,8 @@ export class RecordCache {
   #encode(instance: Instance): Endpoint {
     const { id, ip, port, consul } = instance;
     const target = consul?.hostname ?? `${addressHex(ip)}.addr.${this.#domain}`;
-    const priority = priorityOf(instance);
+    // Metadata has no effect on Consul's DNS.
+    const priority = instance.consul ? PRIORITY_DEFAULT : priorityOf(instance);
     const weight = weightOf(instance);
     // Consul also lists instances without a port.
     const hasSrv = port !== 0 || consul !== undefined;

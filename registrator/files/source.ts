@@ -2,6 +2,7 @@
  * Reports the services defined in one directory of definition files, and reads the files again when they
  * change. A mistake in a file never removes a registered service.
  */
+
 import type { Stats } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,6 +17,7 @@ import type { Sink, Source } from '../source.ts';
 import type { ServiceDefinition } from './definition.ts';
 import { type Dialect, defaultDialect } from './dialect.ts';
 import { DEFINITION_SUFFIXES, type Definitions, isDefinitionFile, parseDefinitions } from './format.ts';
+import { keepPrevious, LastValid, salvage } from './last-valid.ts';
 import { FILES_MAX, readDefinitionText, resolveDefinitions } from './read.ts';
 
 /**
@@ -40,6 +42,7 @@ export interface FileSourceOptions {
   checks: CheckContext;
   /** The format of JSON files that could be in either. */
   dialect?: Dialect | undefined;
+  stateDir?: string | undefined;
   /** Registers the files in Consul's format. */
   consul: Pick<FileDefinitions, 'apply' | 'decided' | 'invalidate'>;
 }
@@ -57,6 +60,7 @@ export class FileSource implements Source {
   readonly name = 'files';
   readonly #options: FileSourceOptions;
   readonly #log: Logger;
+  readonly #lastValid: LastValid;
   readonly #files = new Map<string, KnownFile>();
   #leftAlone: ReadonlySet<string> = new Set();
   #sink: Sink | undefined;
@@ -78,6 +82,7 @@ export class FileSource implements Source {
   constructor(options: FileSourceOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
+    this.#lastValid = new LastValid(options.stateDir, log);
   }
 
   start(sink: Sink): void {
@@ -190,6 +195,7 @@ export class FileSource implements Source {
     for (const warning of warnings) this.#log.warn(warning, 'duplicate definition');
     if (errors.length + this.#mergeErrors.length > 0) this.#sink?.set(this.#group(''), [], errors.length === 0);
     this.#mergeErrors = errors;
+    await this.#lastValid.save(files);
   }
 
   async #list(): Promise<string[] | undefined> {
@@ -250,15 +256,19 @@ export class FileSource implements Source {
     const file: KnownFile = known ?? { stamp: '', services: [], faults: [], goneSinceMs: undefined };
     this.#files.set(name, file);
     const mayGrow = ageMs >= 0 && ageMs < UNFINISHED_MS;
+    let text = '';
     try {
-      const text = await readDefinitionText(path);
+      text = await readDefinitionText(path);
       if (mayGrow && looksCutOff(name, text)) return false;
       const found = parseDefinitions(name, text, this.#options.dialect ?? defaultDialect(this.#options.folder));
       if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
+      if (found.faults.length > 0) file.consul ??= await this.#lastValid.get(path);
       if (!this.#closed) this.#adopt(name, file, found);
     } catch (error) {
       if (mayGrow) return false;
+      file.consul ??= (await this.#lastValid.get(path)) ?? salvage(text);
+      this.#isDirty ||= file.consul !== undefined;
       const kept = countDefinitions(file);
       file.faults = [messageOf(error)];
       this.#log.error(
@@ -324,19 +334,6 @@ export class FileSource implements Source {
 
 function countDefinitions({ services, consul }: KnownFile | Definitions): number {
   return services.length + (consul === undefined ? 0 : consul.services.length + consul.checks.length);
-}
-
-/** Adds the previous definitions that a file with errors no longer has. */
-function keepPrevious(before: ConsulFile | undefined, now: ConsulFile | undefined): ConsulFile | undefined {
-  if (before === undefined || now === undefined) return now ?? before;
-  const merge = <T extends { id: string }>(...all: T[]): T[] => [
-    ...new Map(all.map((each) => [each.id, each])).values(),
-  ];
-  return {
-    ...now,
-    services: merge(...before.services, ...now.services),
-    checks: merge(...before.checks, ...now.checks),
-  };
 }
 
 /** TOML and YAML have no end mark, so a file whose last line has no line end may be incomplete. */

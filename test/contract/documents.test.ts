@@ -112,8 +112,10 @@ describe('a generated document', () => {
           const outcome = await apply(app, 'properties', toProperties(data, { lineWidth: null })).catch(
             (error: Error) => error,
           );
-          if (outcome instanceof Error)
-            return expect(outcome.message).toMatch(/a\.properties, line 1: .* conflicts with/);
+          if (outcome instanceof Error) {
+            expect(outcome.message).toMatch(/a\.properties, line 1: .* conflicts with/);
+            return;
+          }
           for (const flat of await readFlat(app)) expect(flat).toEqual(data);
           for (const tree of await readTrees(app)) expect(texts(tree)).toEqual(texts(data));
         },

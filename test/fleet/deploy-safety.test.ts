@@ -55,19 +55,24 @@ describe.concurrent('service and node commands', () => {
       expect(await output(site, 'service list --prefix /svc')).toBe('No services are registered.\n');
     }));
 
-  it('do not report a resume while the former ID of a Consul definition is drained', ({ expect }) =>
+  it('resume the former ID of a Consul definition, unless that affects another instance', ({ expect }) =>
     withSite(async (site) => {
       const consul = { id: 'web1', formerId: 'web1' };
       await put(site, {
         '/catalog/web/a:web1:80': JSON.stringify({ ip: '10.0.0.1', port: 80, state: 'draining', consul }),
+        '/catalog/web/b:web1:80': JSON.stringify({ ip: '10.0.0.2', port: 80, state: 'draining', consul }),
         '/_roster/overrides/web/web1': '{"state":"draining"}',
       });
       expect(await site.ctl('service resume web a:web1:80')).toMatchObject({
         code: 1,
         stderr: expect.stringContaining('former ID "web1"'),
       });
-      expect((await site.ctl('service resume web web1')).code).toBe(0);
-      expect(await output(site, 'get --prefix /_roster/overrides/')).toBe('');
+      expect(await output(site, 'service list')).toMatch(/0\/2 +2 draining/);
+      await site.ctl('service drain web b:web1:80');
+      expect((await site.ctl('service resume web a:web1:80')).code).toBe(0);
+      expect((await output(site, 'get --keys-only --prefix /_roster/overrides/')).trim()).toBe(
+        '/_roster/overrides/web/b:web1:80',
+      );
     }));
 
   it('wait for templates that select unhealthy or drained instances', ({ expect }) =>

@@ -21,7 +21,11 @@ describe('keys', () => {
       ),
       marker: fc.constantFrom(undefined, 'list', 'map', 'null'),
     });
-    fc.assert(fc.property(path, (given) => expect(parseKey(formatKey(given), true)).toEqual(given)));
+    fc.assert(
+      fc.property(path, (given) => {
+        expect(parseKey(formatKey(given), true)).toEqual(given);
+      }),
+    );
   });
 
   it('hold any Spring property name', () => {

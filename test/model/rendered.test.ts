@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { EMPTY_DIGEST } from '../../model/fleet/named-services.ts';
 import { checkRendered } from '../../model/fleet/rendered.ts';
 import { type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
 import { type InstanceRecord, readInstance } from '../../model/services/layout.ts';
@@ -56,4 +57,8 @@ describe('checkRendered', () => {
     expect(read({ web: { address: '' } })).toBeDefined();
     for (const web of [null, { json: 1 }, { held: 'a' }, { held: null }]) expect(read({ web })).toBeUndefined();
   });
+});
+
+it('knows the digest of an empty list', () => {
+  expect(digestInstances([])).toBe(EMPTY_DIGEST);
 });

@@ -168,10 +168,12 @@ export function withChecks(definition: ConsulService, added: readonly ConsulChec
 }
 
 /** The parts of a definition that are rejected while the service itself is registered. */
-export function listOmissions({ connect, token, checks }: ConsulService): string[] {
+export function listOmissions({ connect, token, checks, enabletagoverride }: ConsulService): string[] {
   const { sidecarservice, native } = Object(plainFields(mergeBlocks(connect))) as Record<string, unknown>;
   return [
     (sidecarservice || native) && `connect: ${NO_MESH}, so there is no sidecar and no mutual TLS`,
+    enabletagoverride &&
+      'enable_tag_override: the catalog API cannot change the tags; register the service again instead',
     (token || checks.some((each) => each.token)) && 'token: the agent registers services with its own credentials',
   ].filter((reason) => typeof reason === 'string');
 }

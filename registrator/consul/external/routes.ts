@@ -21,7 +21,12 @@ export function externalRoutes(parts: ExternalParts): Hono {
   });
   app.put('/catalog/deregister', async (context) => {
     const request = await readRemoval(context);
-    await writer.update(context, request.node, (draft) => draft.deregister(request));
+    await writer.update(context, request.node, (draft) => {
+      if (!request.serviceid && !request.checkid && parts.nodes.get(request.node)?.isAlive === false) {
+        throw new Refusal(409, `node ${draft.name} belongs to a failed agent; remove it with "rosterctl node forget"`);
+      }
+      draft.deregister(request);
+    });
     return consulJson(context, true);
   });
   for (const path of ['/catalog/register', '/catalog/deregister']) {

@@ -16,9 +16,9 @@ import type { NodeDirectory } from '../../catalog/nodes.ts';
 import type { Service } from '../../service.ts';
 import type { Layout } from '../../write/layouts.ts';
 import { withPermittedLayouts } from '../../write/permitted-layouts.ts';
-import { type Caller, keyAccess } from '../access/caller.ts';
+import { type Caller } from '../access/caller.ts';
 import type { Callers } from '../access/callers.ts';
-import { serviceAccesses } from '../access/service-keys.ts';
+import { layoutAccesses, serviceAccesses } from '../access/service-keys.ts';
 import { formatOrigin, type InstanceEdit, NodeDraft } from './draft.ts';
 
 /** Limit on the wait until this agent's catalog shows a write. */
@@ -71,18 +71,35 @@ export class ExternalWriter {
     const draft = new NodeDraft(name, facts);
     await change(draft);
     const { edits, details } = draft;
-    const caller = await callers.check(context, serviceAccesses(edits.flatMap(listVersions), layouts, true));
+    const [before, after] = [facts.external, details].map((each) => each && writeExternalNode(each));
+    if (details?.id !== undefined && details.id !== facts.external?.id) this.#rejectKnownId(name, details.id);
+    // A node belongs to all its instances, so changing it needs the permission for each of them.
+    const shown = before ?? writeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
+    const isNodeChanged = before !== after && shown !== after;
+    const residents = isNodeChanged ? facts.instances.map((each) => ({ before: each, after: undefined })) : [];
+    const affected = serviceAccesses([...edits, ...residents].flatMap(listVersions), layouts, true);
+    const caller = await callers.check(
+      context,
+      isNodeChanged && affected.length === 0 ? layoutAccesses(layouts, true) : affected,
+    );
     for (const edit of edits) {
       if (!(await withPermittedLayouts(layouts, (permitted) => this.#writeInstance(edit, permitted, caller))))
         return false;
     }
-    const [before, after] = [facts.external, details].map((each) => each && writeExternalNode(each));
     if (before === after || (await this.#writeNode(name, after, caller))) return true;
     // Permission on the instance's keys has always been enough to register it.
-    const reason = `the user needs readwrite permission on ${formatNodePrefix(name)}`;
+    const reason = `the agent's user needs readwrite permission on ${formatNodePrefix(name)}`;
     if (edits.length === 0) throw new Refusal(403, `Permission denied: ${reason}`);
     log.warn({ node: name, reason }, 'cannot update an external node; only its instances were updated');
     return true;
+  }
+
+  /** Consul would rename the node, which cannot be done atomically here. */
+  #rejectKnownId(name: string, id: string): void {
+    const { nodes } = this.#parts;
+    const holder = [...nodes.all()].find((node) => node.id === id && node.name !== name);
+    if (holder === undefined) return;
+    throw new Refusal(409, `node ${holder.name} already has the ID ${id}; to rename a node, deregister it first`);
   }
 
   /** Resolves with false if a key is on a lease, or has changed since the catalog saw it. */
@@ -106,11 +123,10 @@ export class ExternalWriter {
     return succeeded;
   }
 
-  /** Resolves with false if the caller or the agent lacks the permission. */
+  /** Resolves with false if the agent lacks the permission. */
   async #writeNode(name: string, value: string | undefined, caller: Caller | undefined): Promise<boolean> {
     const { client, nodes } = this.#parts;
     const key = formatExternalNodeKey(name);
-    if (caller !== undefined && !(await caller.may([keyAccess(key, true)]))) return false;
     try {
       const success = [value === undefined ? del(key) : put(key, Buffer.from(value))];
       const { header } = await client.txn({ success }, caller?.attribution);

@@ -157,6 +157,31 @@ describe('services', () => {
     expect(await status('ann:pw', ['PUT', '/v1/catalog/register', replacement])).toBe(403);
   });
 
+  it('can change an external node only with permission for all its instances', async () => {
+    const node = {
+      Node: 'ext4',
+      ID: '11111111-2222-3333-4444-555555555555',
+      Address: '10.0.0.53',
+      NodeMeta: { a: '1' },
+    };
+    const register = (token: string, Service: string, change = {}) =>
+      status(token, [
+        'PUT',
+        '/v1/catalog/register',
+        { ...node, Service: { Service, Address: '10.0.0.54' }, ...change },
+      ]);
+    expect(await register('ann:pw', 'web')).toBe(200);
+    expect(JSON.parse((await ask('root:pw', ['GET', '/v1/catalog/node/ext4'])).text).Node).toMatchObject({
+      Address: '10.0.0.53',
+      Meta: { a: '1' },
+    });
+    expect(await register('root:pw', 'db')).toBe(200);
+    expect(await register('ann:pw', 'web')).toBe(200);
+    expect(await register('ann:pw', 'web', { Address: '10.0.0.99' })).toBe(403);
+    expect(await register('root:pw', 'web', { Node: 'renamed' })).toBe(409);
+    expect(await status('root:pw', ['PUT', '/v1/catalog/deregister', { Node: 'ext4' }])).toBe(200);
+  });
+
   it('cannot read a service through another spelling of its name', async () => {
     const secret = { Node: 'ext3', Address: '10.0.0.52', Service: { ID: 'secret', Service: 'WEB' } };
     expect(await status('root:pw', ['PUT', '/v1/catalog/register', secret])).toBe(200);

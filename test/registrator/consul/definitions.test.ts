@@ -73,6 +73,10 @@ describe('the parser', () => {
     expect(consulForm(JSON.parse(saved), context, false)).toEqual(register({ Check }));
   });
 
+  it('warns that tags cannot be overridden', () => {
+    expect(register({ EnableTagOverride: true }).omissions).toEqual([expect.stringContaining('enable_tag_override')]);
+  });
+
   it.each([
     [{ Namespace: 'team' }, 'namespace: is not supported'],
     [{ Kind: 'mesh-gateway' }, 'kind: is not supported'],
@@ -114,7 +118,7 @@ describe('host names', () => {
     onTestFinished(() => {
       vi.useRealTimers();
     });
-    let fail = (_: string[]) => {};
+    let fail: (addresses: string[]) => void = () => {};
     let answer = new Promise<string[]>((resolve) => (fail = resolve));
     const { service } = register({ Address: 'db.example' });
     const seen: string[] = [];

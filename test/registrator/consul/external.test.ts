@@ -30,6 +30,18 @@ const find = (path: string) => get(`health/service/${path}`);
 const addresses = async () => (await contents(client, '/services/')).pairs;
 const DONE = { status: 200, text: 'true\n' };
 
+it('does not claim to have removed the node of a failed agent', async () => {
+  await client.put(
+    '/_roster/nodes/lost/agent-1',
+    JSON.stringify({ role: 'agent', version: '0.3.0', details: { address: '10.0.0.9' } }),
+  );
+  await expect.poll(() => get('health/node/lost')).toMatchObject([{ Status: 'critical' }]);
+  const text = expect.stringContaining('rosterctl node forget');
+  expect(await put('catalog/deregister', { Node: 'lost' })).toEqual({ status: 409, text });
+  expect(await put('agent/force-leave/lost', {})).toEqual({ status: 501, text });
+  await client.delete('/_roster/nodes/lost/agent-1');
+});
+
 it('keeps external services without an agent until they are deregistered', async () => {
   const mail = { Node: 'ext1', Address: '10.0.0.50', Service: { Service: 'mail', Port: 25, Tags: ['smtp'] } };
   expect(await put('catalog/register', mail)).toEqual(DONE);

@@ -143,6 +143,25 @@ it('restores a deregistered definition on reload, and reports an invalid one wit
   await expect.poll(upstreams).toEqual({ '/services/web/h1:web:81': '10.0.0.7:81' });
 });
 
+it('keeps a drain when the port changes', async () => {
+  const agent = await start();
+  agent.agent.override(new Map([['web/h1:web:80', { state: 'draining' }]]));
+  for (const Port of [80, 81]) await put(agent, 'service/register', { Name: 'web', Port });
+  await put(agent, 'service/register', { Name: 'web', ID: 'other', Port: 80 });
+  expect(await statuses(agent)).toEqual({ '_service_draining:web': 'critical' });
+});
+
+it('never makes a service healthy because the file with its check is broken', async () => {
+  const checks = 'check { name = "node"\n ttl = "1h" }\ncheck { name = "own"\n service_id = "web"\n ttl = "1h" }';
+  await define('web.hcl', 'service { name = "web"\n port = 80 }');
+  await define('checks.hcl', checks);
+  const agent = await start();
+  await define('checks.hcl', checks.slice(0, -1));
+  const [restarted, fresh] = await Promise.all([restart(agent), start('h2')]);
+  expect(await statuses(restarted)).toEqual({ node: 'critical', own: 'critical' });
+  expect(fresh.agent.services().size).toBe(0);
+});
+
 it('does not count the heartbeat of a deregistered service for its successor', async () => {
   const agent = await start();
   const service = { Name: 'job', Port: 80, Check: { TTL: '1h' } };

@@ -95,6 +95,11 @@ it('uses the warning weight, unless the weight is 0', async () => {
   expect(ask('web.service.consul', 'SRV')).toEqual(['0 0a000007.addr.consul:81', '2 0a000007.addr.consul:80']);
 });
 
+it('takes no SRV priority from Consul metadata', async () => {
+  const { respond } = await openZone(json('web', 'a', { attrs: { priority: '5' }, consul: { id: 'a' } }));
+  expect(respond('web.service.consul', 'SRV').answers).toMatchObject([{ data: { priority: 1 } }]);
+});
+
 describe('a host name as the address', () => {
   const resolved = json('db', 'a', { node: 'ext', consul: { id: 'a', hostname: 'db.test' } });
   const unresolved = (name: string, hostname: string, status = 'passing') =>
