@@ -4,6 +4,7 @@
  */
 
 import { hostname } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
@@ -22,7 +23,7 @@ import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { type RangeList, readConfirmed, toLists, waitForChange } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
-import type { ReleaseSubscription } from './release-subscription.ts';
+import type { Fallback, ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
 
@@ -32,6 +33,7 @@ export const LAYERS_MAX = 100;
 const RELEASED_LAYERS_MAX = 60;
 /** Changes that follow each other within this time are read together, so that they cause one reaction. */
 const SETTLE_MS = 100;
+const FALLBACK_TIMEOUT_MS = 5_000;
 
 export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   /** A schema of zod, Valibot, ArkType or any other with the interface Standard Schema. All values come in as text. */
@@ -76,6 +78,10 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #secretKeyFile: string | undefined;
   readonly #service: string | undefined;
   #hasTold = false;
+  /** The keys as they were last read. */
+  #live: Snapshot | undefined;
+  /** Set until the rejected keys change. */
+  #drift: { readonly layers: Snapshot['layers']; readonly reason: Error; readonly stable: Fallback } | undefined;
   readonly #instance: Instance | undefined;
   /** Undefined if the program has not said who it is, or may not read releases. */
   #releases: ReleaseSubscription | undefined;
@@ -145,6 +151,23 @@ export class Config<T = ConfigTree> extends Live<T> {
     );
   }
 
+  /** Rejects the keys, and uses the stable releases until they change. Returns false if that would not change the value. */
+  protected async rejectDrift(reason: Error): Promise<boolean> {
+    const live = this.#live;
+    if (live === undefined) return false;
+    try {
+      const [stable] = (await this.#releases?.loadFallbacks(live, AbortSignal.timeout(FALLBACK_TIMEOUT_MS))) ?? [];
+      const rejected = this.value;
+      if (stable === undefined || isDeepStrictEqual(await this.interpret(stable.state), rejected)) return false;
+      this.#drift = { layers: live.layers, reason, stable };
+      await this.#reevaluate?.();
+      return this.value !== rejected;
+    } catch {
+      // The releases are unreadable or invalid, so there is nothing to return to.
+      return false;
+    }
+  }
+
   /** `report` tells the store which releases the current value belongs to. */
   protected scheduleReport(report: () => void): void {
     report();
@@ -165,6 +188,8 @@ export class Config<T = ConfigTree> extends Live<T> {
   /** Uses the canaries of this instance if they are valid, or else the keys. */
   async #use(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     const releases = this.#releases;
+    this.#live = snapshot;
+    if (!isDeepStrictEqual(this.#drift?.layers, snapshot.layers)) this.#drift = undefined;
     const all = releases?.canaries ?? [];
     // One bad canary must not be blamed on those of other layers.
     const attempts = [all, ...all.map((omitted) => all.filter((prefix) => prefix !== omitted))];
@@ -175,8 +200,10 @@ export class Config<T = ConfigTree> extends Live<T> {
       if (error === undefined) return this.scheduleReport(releases!.settle(running, rejection, this.problem));
       rejection ??= error;
     }
-    await this.received(snapshot, () => this.#startEarlier(snapshot, signal));
-    if (releases !== undefined) this.scheduleReport(releases.settle([], rejection, this.problem));
+    const { stable, reason } = this.#drift ?? {};
+    if (stable !== undefined) releases?.startedWith(stable.runs);
+    await this.received(stable?.state ?? snapshot, () => this.#startEarlier(snapshot, signal));
+    if (releases !== undefined) this.scheduleReport(releases.settle([], rejection, reason ?? this.problem));
   }
 
   /** Keys that somebody has broken must not keep a program from starting: releases have values that have worked. */

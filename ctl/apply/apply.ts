@@ -199,12 +199,13 @@ async function decisionOf(
   const revision = header?.revision ?? 0;
   const owned = await ownership.read(context, revision);
   const concerned = new Set([...owned.keys(), ...wanted.map(({ key }) => key)]);
+  const contradicts = isLossless(flags) ? createConflictTest(wanted, false) : () => false;
   const present = new Map<ByteString, KeyValue>();
   for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
-    for (const pair of kvs) if (concerned.has(pair.key)) present.set(pair.key, pair);
+    for (const pair of kvs) if (concerned.has(pair.key) || contradicts(pair)) present.set(pair.key, pair);
   }
   const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(wanted) : () => flags.prune === true;
-  return decide({ wanted, present, owned, ownership, isPruned, force: flags.force === true });
+  return decide({ wanted, present, owned, ownership, isPruned, contradicts, force: flags.force === true });
 }
 
 function notesOf({ changes, left, foreign }: Decision, whole: boolean): string[] {

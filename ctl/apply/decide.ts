@@ -22,17 +22,19 @@ export interface Decision {
 
 export interface Situation {
   wanted: readonly Wanted[];
-  /** The pairs of the store with a key in `wanted` or `owned`. */
+  /** The pairs of the store with a key in `wanted` or `owned`, and those that contradict them. */
   present: ReadonlyMap<ByteString, KeyValue>;
   owned: ReadonlyMap<ByteString, Owned>;
   ownership: Ownership;
   /** Whether to delete a key that is no longer wanted. */
   isPruned: (pair: KeyValue) => boolean;
+  /** Whether an additional key would change what readers make of the wanted ones, such as an extra list item. */
+  contradicts: (pair: KeyValue) => boolean;
   /** Makes changes of conflicts. */
   force: boolean;
 }
 
-export function decide({ wanted, present, owned, ownership, isPruned, force }: Situation): Decision {
+export function decide({ wanted, present, owned, ownership, isPruned, contradicts, force }: Situation): Decision {
   const decision: Decision = { changes: [], conflicts: [], records: [], unchanged: 0, left: 0, foreign: 0 };
   const add = (change: Change, why: string | undefined) => {
     if (why === undefined || force) decision.changes.push(change);
@@ -51,8 +53,13 @@ export function decide({ wanted, present, owned, ownership, isPruned, force }: S
     if (record?.hash !== hash) decision.records.push(ownership.change(key, record, hash));
   }
   const inFolder = new Set(wanted.map(({ key }) => key));
+  const intruders = new Map(
+    [...present].filter(([key, pair]) => !inFolder.has(key) && !owned.get(key)?.written && contradicts(pair)),
+  );
+  for (const [key, before] of intruders)
+    add({ key, before, after: undefined }, 'contradicts the file and was not written by rosterctl apply');
   for (const [key, record] of owned) {
-    if (inFolder.has(key)) continue;
+    if (inFolder.has(key) || intruders.has(key)) continue;
     const before = present.get(key);
     if (before !== undefined && !isPruned(before)) decision.left++;
     else if (before !== undefined && record.written) {

@@ -19,6 +19,11 @@ export function flattenLossless(path: string, bytes: Uint8Array, warn: Warn): Ma
   const roots = documents.map(({ root }) => root);
   if (roots.length > 1) warn(`${path}: its ${roots.length} documents are stored as a list, under 0/, 1/ and so on`);
   const entries = listEntries(roots.length === 1 ? roots[0]! : roots, names);
+  if (entries.some(({ value }) => /\$\{\w+:[-?+=]/.test(value))) {
+    warn(
+      `${path}: has shell-style placeholders, which /config resolves by Spring's rules unless you add ?resolvePlaceholders=false`,
+    );
+  }
   return toKeys(names === 'literal' ? entries : checkEntries(entries, path, 1).map(createValueSeparator(entries)));
 }
 

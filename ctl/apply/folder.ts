@@ -37,11 +37,17 @@ function collect(pattern: string, others: Glob[] = []): Glob[] {
 }
 
 /** `path` can also be a single file. Throws a CommandError that names the file. */
-export function listFiles(path: string, flags: FolderFlags): SourceFile[] {
+export function listFiles(path: string, flags: FolderFlags): Listing {
   return new FolderReader(utf8ToByteString(resolve(path)), flags).read();
 }
 
 const invalid = (message: string) => new CommandError(message, Exit.INVALID_INPUT);
+
+interface Listing {
+  readonly files: SourceFile[];
+  /** The paths of hidden files and backups. */
+  readonly ignored: string[];
+}
 
 export interface SourceFile {
   /** The path within the directory; undefined for a single file, whose name is not part of the keys. */
@@ -55,6 +61,7 @@ class FolderReader {
   readonly #start: ByteString;
   readonly #flags: FolderFlags;
   readonly #found: SourceFile[] = [];
+  readonly #ignored: string[] = [];
   #root: ByteString = '';
   #bytes = 0;
 
@@ -63,7 +70,7 @@ class FolderReader {
     this.#flags = flags;
   }
 
-  read(): SourceFile[] {
+  read(): Listing {
     try {
       this.#root = realOf(this.#start);
       const found = statSync(fileOf(this.#start));
@@ -75,7 +82,7 @@ class FolderReader {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
       throw invalid(`cannot read ${shown(this.#start)}: ${(error as Error).message}`);
     }
-    return this.#found;
+    return { files: this.#found, ignored: this.#ignored };
   }
 
   /** `above`: the real paths of the folders above, because a link can lead back to one of them. */
@@ -84,8 +91,12 @@ class FolderReader {
     if (above.includes(real)) throw invalid(`${shown(path)} is a symbolic link to one of its parent directories`);
     const names = readdirSync(fileOf(path), { encoding: 'buffer' });
     for (const name of names.map((bytes) => toByteString(bytes)).sort()) {
-      if (isIgnored(name) || this.#flags.exclude?.some((glob) => glob.match(shown(name)))) continue;
+      if (this.#flags.exclude?.some((glob) => glob.match(shown(name)))) continue;
       const child = `${path}/${name}`;
+      if (isIgnored(name)) {
+        this.#ignored.push(shown(child));
+        continue;
+      }
       let found = lstatSync(fileOf(child));
       if (found.isSymbolicLink()) {
         this.#checkLink(child);

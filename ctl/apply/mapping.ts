@@ -45,8 +45,12 @@ export async function readPairs(
   if (flags.profiles && !flags.spring) throw new CommandError('--profiles requires --spring', Exit.BAD_ARGUMENTS);
   const warnings: string[] = [];
   const warn: Warn = (message) => void warnings.push(message);
+  const { files, ignored } = listFiles(path, flags);
+  for (const file of flags.lossless ? ignored : []) {
+    if (documentFormatOf(file) === 'env') warn(`${file}: skipped, because it is hidden; apply it as a single file`);
+  }
   const found = new Map<ByteString, Pair>();
-  for await (const pair of (flags.spring ? mapSpringFiles : mapFiles)(listFiles(path, flags), flags, warn)) {
+  for await (const pair of (flags.spring ? mapSpringFiles : mapFiles)(files, flags, warn)) {
     const other = found.get(pair.key);
     if (other !== undefined)
       throw invalid(`${other.path} and ${pair.path} both map to the key ${byteStringToUtf8(pair.key)}`);

@@ -8,8 +8,8 @@ import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { readAll } from '../../client/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
-import { parseKey } from '../../model/config/key-path.ts';
-import { isOption, markersFirst, writeEntry } from '../../model/config/layers.ts';
+import { formatKey, parseKey } from '../../model/config/key-path.ts';
+import { isOption, markersFirst, resolveSteps, writeEntry } from '../../model/config/layers.ts';
 import { type Directory, findNode, isDirectory, listValues } from '../../model/config/tree.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
@@ -39,6 +39,7 @@ interface Option {
 interface ShowFlags {
   origin?: boolean;
   typed?: boolean;
+  keepCase?: boolean;
   rev: number;
   at?: string;
 }
@@ -56,6 +57,7 @@ export function addConfigCommand(program: Command, context: Context): void {
     .description('Shows the merged configuration of one or more prefixes; later prefixes take precedence')
     .option('--origin', 'show the source prefix of each value and the prefixes it overrides')
     .option('--typed', 'with -w json or -w yaml, print a document with the types of the schema')
+    .option('--keep-case', 'with -w env, do not convert names to uppercase')
     .option('--rev <n>', 'revision to read at; 0 for the latest', integer('rev'), 0)
     .option('--at <time>', AT_TEXT)
     .addHelpText(
@@ -85,7 +87,7 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
   if (flags.typed || isExportFormat(context.globals.format)) {
     if (flags.origin)
       throw new CommandError('--origin cannot be combined with --typed or this format', Exit.BAD_ARGUMENTS);
-    return exportConfiguration(context, { layers, revision, options }, flags.typed === true);
+    return exportConfiguration(context, { layers, revision, options }, flags);
   }
   const rows = options.map(({ key, value, layers: sources }) => {
     const [origin, ...overridden] = sources.map((layer) => byteStringToUtf8(layer)).reverse();
@@ -144,10 +146,12 @@ async function readOptions(
       .filter(({ key }) => isOption(key, layer, layers))
       .map(({ key, value }) => ({ ...parseKey(key.slice(layer.length), value.length === 0), key, value }));
     for (const entry of markersFirst(entries)) {
-      const path = entry.steps.map(({ name }) => name);
+      const steps = resolveSteps(tree, entry.steps);
+      const key = steps.length === entry.steps.length ? entry.key.slice(layer.length) : formatKey({ ...entry, steps });
+      const path = steps.map(({ name }) => name);
       const replaced = new Set(listValues(findNode(tree, path)).flatMap((earlier) => earlier.layers));
       const overridden = layers.filter((other) => other !== layer && replaced.has(other));
-      const option = { key: entry.key.slice(layer.length), value: entry.value, layers: [...overridden, layer] };
+      const option = { key, value: entry.value, layers: [...overridden, layer] };
       writeEntry(tree, entry, option);
       if (entry.marker) markers.set(findNode(tree, path), { option, path });
     }

@@ -18,11 +18,19 @@ import { shownKey } from '../state/change-text.ts';
 export interface Merged {
   readonly layers: readonly ByteString[];
   readonly revision: number;
-  /** Those that no later layer hides. */
-  readonly options: readonly { readonly key: ByteString; readonly value: Uint8Array }[];
+  /** Those that no later layer hides. The last of an option's `layers` is its own. */
+  readonly options: readonly {
+    readonly key: ByteString;
+    readonly value: Uint8Array;
+    readonly layers: readonly ByteString[];
+  }[];
 }
 
-export async function exportConfiguration(context: Context, merged: Merged, isTyped: boolean): Promise<void> {
+export async function exportConfiguration(
+  context: Context,
+  merged: Merged,
+  { typed: isTyped, keepCase }: { typed?: boolean; keepCase?: boolean },
+): Promise<void> {
   const { format } = context.globals;
   if (isTyped && format !== 'json' && format !== 'yaml')
     throw new CommandError('--typed requires -w json or -w yaml', Exit.BAD_ARGUMENTS);
@@ -32,7 +40,10 @@ export async function exportConfiguration(context: Context, merged: Merged, isTy
     if (splitKey(key).length > DEPTH_MAX) throw new CommandError(`cannot export ${shownKey(key)}: it has ${TOO_DEEP}`);
     return [byteStringToUtf8(key), text] as const;
   });
-  const tree = mergeLayers([{ values: Object.fromEntries(pairs) }]);
+  const layers = merged.layers.map((layer) => ({
+    values: Object.fromEntries(pairs.filter((_, at) => merged.options[at]!.layers.at(-1) === layer)),
+  }));
+  const tree = mergeLayers(layers);
   const write = (pieces: Iterable<string>): void => void context.io.stdout.write([...pieces].join(''));
   try {
     if (isTyped) Array.from(applyTypes(tree, await readSchemas(context, merged), KEY_SYNTAX));
@@ -40,7 +51,10 @@ export async function exportConfiguration(context: Context, merged: Merged, isTy
     else if (format === 'yaml') write(writeYaml(tree));
     else if (format === 'env')
       write(
-        Array.from(toEnvironment(toPlain(tree) as object), ([name, value]) => `${formatAssignment(name, value)}\n`),
+        Array.from(
+          toEnvironment(toPlain(tree) as object, layers, keepCase),
+          ([name, value]) => `${formatAssignment(name, value)}\n`,
+        ),
       );
     else write([...writeProperties(toProperties(pairs))].map(escapeNonAscii));
   } catch (error) {

@@ -28,7 +28,7 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
   const entries = [...(await openReader(context).readEntries(prefix).catch(rethrowForUser)).values()];
   if (entries.length === 0) throw new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
   const released = await findReleased(context, entries).catch(rethrowForUser);
-  const { renewals, failures } = await planRenewals(context, entries, keys);
+  const { renewals, failures } = await planRenewals(context, prefix, entries, keys);
   for (const { key } of renewals) context.print(`~ ${shownKey(key)}`);
   if (renewals.length === 0) context.print('Nothing to change.');
   else if (isPlan) {
@@ -63,9 +63,9 @@ async function findReleased(context: Context, entries: readonly Entry[]): Promis
   return released;
 }
 
-async function planRenewals(context: Context, entries: readonly Entry[], keys: SecretKeys) {
+async function planRenewals(context: Context, prefix: ByteText, entries: readonly Entry[], keys: SecretKeys) {
   const store = openStore(context);
-  const isManaged = await readIfPermitted(store, readManagedTest(store));
+  const isManaged = await readIfPermitted(store, readManagedTest(store, prefix));
   if (isManaged === undefined)
     context.warn(
       'Warning: no permission to find the keys that rosterctl apply manages; it will report them as conflicts',

@@ -84,9 +84,9 @@ type Pair = { readonly key: string; readonly value: { readonly length: number } 
 
 /**
  * Returns a test for whether a leftover key would change the meaning of `pairs`: an item of a list that is now shorter, or
- * an earlier form of a setting whose type has changed.
+ * an earlier form of a setting whose type has changed. Without `includesParents`, a key that `pairs` hide does not count.
  */
-export function createConflictTest(pairs: Iterable<Pair>): (leftover: Pair) => boolean {
+export function createConflictTest(pairs: Iterable<Pair>, includesParents = true): (leftover: Pair) => boolean {
   /** The path of a key, followed by those of its parents. */
   const lineage = ({ key, value }: Pair): string[] =>
     parseKey(key, value.length === 0).steps.map((_, at, steps) =>
@@ -97,6 +97,6 @@ export function createConflictTest(pairs: Iterable<Pair>): (leftover: Pair) => b
   const used = new Set<string | undefined>(lineages.flat());
   return (leftover) => {
     const paths = lineage(leftover);
-    return used.has(paths[0]) || paths.some((path) => defined.has(path));
+    return (includesParents && used.has(paths[0])) || paths.some((path) => defined.has(path));
   };
 }

@@ -1,36 +1,60 @@
 /** A configuration as environment variables: `db/host` becomes `DB_HOST`, and `hosts/0` becomes `HOSTS_0`. */
+import { parseKey } from './key-path.ts';
+import type { ConfigLayer } from './layers.ts';
 
 /** Its message names keys, and never a value. */
 export class EnvironmentError extends Error {
   override name = 'EnvironmentError';
 }
 
-/** A null, an empty list and an empty map become the empty string. @throws EnvironmentError */
-export function toEnvironment(configuration: object): Map<string, string> {
-  const variables = new Map<string, string>();
-  const keys = new Map<string, string>();
-  const visit = (node: unknown, path: readonly string[]): void => {
-    const children = typeof node === 'object' && node !== null ? Object.entries(node) : [];
-    for (const [name, child] of children) visit(child, [...path, name]);
-    if (children.length > 0 || path.length === 0) return;
-    const name = path
-      .join('_')
-      .replace(/\W/gu, '_')
-      .replace(/^(?=\d|$)/, '_')
-      .toUpperCase();
-    const [key, other] = [JSON.stringify(path.join('/')), keys.get(name)];
-    const value = typeof node === 'string' ? node : '';
-    if (other !== undefined)
+/**
+ * `configuration` is the merge of `layers`, of which the last one wins if two keys have the same variable. A null, an empty
+ * list and an empty map become the empty string. @throws EnvironmentError
+ */
+export function toEnvironment(
+  configuration: object,
+  layers: readonly ConfigLayer[],
+  keepsCase = false,
+): Map<string, string> {
+  const ranks = new Map(
+    layers.flatMap(({ values }, rank) =>
+      Object.entries(values).map(
+        ([key, value]) =>
+          [
+            parseKey(key, value === '')
+              .steps.map(({ name }) => name)
+              .join('/'),
+            rank,
+          ] as const,
+      ),
+    ),
+  );
+  const settings = [...listSettings(configuration, [])].map(([key, value]) => ({
+    key,
+    value,
+    rank: ranks.get(key) ?? 0,
+  }));
+  const chosen = new Map<string, (typeof settings)[number]>();
+  for (const setting of settings.sort((a, b) => a.rank - b.rank)) {
+    const written = setting.key.replace(/\W/gu, '_').replace(/^(?=\d|$)/, '_');
+    const name = keepsCase ? written : written.toUpperCase();
+    const [key, other] = [JSON.stringify(setting.key), chosen.get(name)];
+    if (other?.rank === setting.rank) {
       throw new EnvironmentError(
-        `${other} and ${key} both map to the environment variable ${name}; rename one of them`,
+        `${JSON.stringify(other.key)} and ${key} both map to the environment variable ${name}; rename one of them`,
       );
-    if (value.includes('\0'))
+    }
+    if (setting.value.includes('\0'))
       throw new EnvironmentError(`${key} contains a NUL character, which an environment variable cannot hold`);
-    keys.set(name, key);
-    variables.set(name, value);
-  };
-  visit(configuration, []);
-  return variables;
+    chosen.set(name, setting);
+  }
+  return new Map(Array.from(chosen, ([name, { value }]) => [name, value]));
+}
+
+function* listSettings(node: unknown, path: readonly string[]): Generator<[key: string, value: string], void> {
+  const children = typeof node === 'object' && node !== null ? Object.entries(node) : [];
+  for (const [name, child] of children) yield* listSettings(child, [...path, name]);
+  if (children.length === 0 && path.length > 0) yield [path.join('/'), typeof node === 'string' ? node : ''];
 }
 
 /** A line that a POSIX shell can source. */

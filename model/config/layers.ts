@@ -4,7 +4,7 @@
  * earlier directory and the reverse, and within one layer a directory hides a value. A marker (key-path.ts)
  * replaces whatever the earlier layers have at its path.
  */
-import { type KeyPath, parseKey } from './key-path.ts';
+import { formatPropertyName, isIndexStep, type KeyPath, parseKey, type Step } from './key-path.ts';
 import { type Directory, isDirectory, setValue, type TreeNode } from './tree.ts';
 
 export interface ConfigLayer {
@@ -39,8 +39,26 @@ export function markersFirst<T extends Pick<KeyPath, 'marker'> & { readonly key:
   return markers.concat(entries.filter(({ marker }) => !marker));
 }
 
+/** If an earlier layer has both `log` and `log.file`, then `log/file` overrides the latter instead of hiding the former. */
+export function resolveSteps<V>(root: Directory<V>, given: readonly Step[]): readonly Step[] {
+  const steps: Step[] = [];
+  let parent: Directory<V> | undefined = root;
+  for (const step of given) {
+    const last = steps.at(-1);
+    const node: TreeNode<V> | undefined = last === undefined ? root : parent?.get(last.name);
+    if (last && parent?.joined?.has(last.name) && node !== undefined && !isDirectory(node) && !isIndexStep(step)) {
+      steps[steps.length - 1] = { name: formatPropertyName([last, step]), form: 'literal' };
+    } else {
+      parent = isDirectory<V>(node) ? node : undefined;
+      steps.push(step);
+    }
+  }
+  return steps;
+}
+
 /** Returns the number of directories created. */
-export function writeEntry<V>(root: Directory<V>, { steps, marker }: KeyPath, value: V): number {
+export function writeEntry<V>(root: Directory<V>, { steps: given, marker }: KeyPath, value: V): number {
+  const steps = resolveSteps(root, given);
   const leaf = marker === undefined ? value : Object.assign(new Map<string, TreeNode<V>>(), { marker });
   const created = setValue(
     root,
@@ -51,6 +69,8 @@ export function writeEntry<V>(root: Directory<V>, { steps, marker }: KeyPath, va
   for (const { name, form } of steps) {
     if (!isDirectory<V>(node)) break;
     if (form !== 'plain') node.marker = 'map';
+    if (form === 'literal' && name.includes('.'))
+      node.joined = (node.joined ?? new Set<string>()).add(name.slice(0, name.lastIndexOf('.')));
     node = node.get(name);
   }
   return created;

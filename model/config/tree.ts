@@ -6,6 +6,8 @@ export type Marker = 'list' | 'map' | 'null';
 export interface Directory<V> extends Map<string, TreeNode<V>> {
   /** Set if its keys declare what it is. It is null only while it is empty. */
   marker?: Marker | undefined;
+  /** The names whose children are stored as siblings, such as `log` for `log.file`. */
+  joined?: Set<string>;
 }
 export type TreeNode<V> = V | Directory<V>;
 

@@ -4,7 +4,7 @@
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
-import { type Entry, listEntries, type Store, type Write } from '../store.ts';
+import { type Entry, listEntries, readIfPermitted, type Store, type Write } from '../store.ts';
 
 const RECORDS_PREFIX = '/roster/apply/';
 
@@ -22,11 +22,16 @@ export function recordOwnership(name: string, prefix: ByteText, { key, value }: 
   };
 }
 
-/** Resolves with a test of whether a key is as some `apply` left it, under any name and prefix. */
-export async function readManagedTest(store: Store): Promise<(entry: Entry) => boolean> {
+/**
+ * Resolves with a test of whether a key is as some `apply` left it, under any name and prefix. A team's publisher can read
+ * only the records for `prefix` under the default name.
+ */
+export async function readManagedTest(store: Store, prefix: ByteText): Promise<(entry: Entry) => boolean> {
   // A record's key has an extra slash wherever the prefix ended.
   const identify = (key: ByteText, record: string): string => record + key.split('/').filter(Boolean).join('/');
-  const records = await listEntries(store, RECORDS_PREFIX);
+  const records =
+    (await readIfPermitted(store, listEntries(store, RECORDS_PREFIX))) ??
+    (await listEntries(store, `${RECORDS_PREFIX}default/${prefix}`));
   const known = new Set(
     records.map(({ key, value }) => identify(key.slice(key.indexOf('/', RECORDS_PREFIX.length)), value)),
   );

@@ -49,6 +49,7 @@ export function addConfigFlags(command: Command, defaultInstance: string): Comma
       'let a key set this protected variable, such as PATH or LD_PRELOAD; repeatable',
       each(parseName),
     )
+    .option('--keep-case', 'do not convert variable names to uppercase')
     .option('--allow-empty', 'accept a configuration without keys')
     .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
     .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials')

@@ -7,6 +7,9 @@ import type { Environment } from '../../lib/flags/environment.ts';
 import { EnvironmentError } from '../../model/config/environment.ts';
 import { buildEnvironment, type EnvironmentRules } from './environment.ts';
 
+/** A later crash is unlikely to be caused by the configuration. */
+const STARTUP_MS = 30_000;
+
 export type ChangeAction = 'restart' | 'ignore' | NodeJS.Signals;
 
 export interface CommandConfigSettings extends EnvironmentRules {
@@ -23,6 +26,7 @@ export class CommandConfig extends Config<Environment> {
   /** The layers without keys, which may be mistyped. */
   emptyPrefixes: readonly string[] = [];
   #applied: Environment | undefined;
+  #startedMs = 0;
   #isReady = false;
   #pendingReport: (() => void) | undefined;
 
@@ -38,6 +42,7 @@ export class CommandConfig extends Config<Environment> {
 
   noteStarted(): void {
     this.#applied = this.value;
+    this.#startedMs = performance.now();
     this.#isReady = false;
   }
 
@@ -50,9 +55,12 @@ export class CommandConfig extends Config<Environment> {
     return super.leave();
   }
 
-  /** Returns true if the command ran a canary release, which is now rejected. */
-  noteCrashed(status: number): Promise<boolean> {
-    return this.rejectCanaries(new Error(`the command exited with status ${status}`));
+  /** Returns true if the command ran a canary release, or failed to start with drifted keys. Those are now rejected. */
+  async noteCrashed(status: number): Promise<boolean> {
+    if (this.settings.onChange === 'ignore') return false;
+    const reason = new Error(`the command exited with status ${status}`);
+    const hasFailedToStart = status !== 0 && performance.now() - this.#startedMs < STARTUP_MS;
+    return (await this.rejectCanaries(reason)) || (hasFailedToStart && (await this.rejectDrift(reason)));
   }
 
   /** An instance runs a release only once its command has started with it and, if it is a service, listens. */
@@ -67,6 +75,9 @@ export class CommandConfig extends Config<Environment> {
     if (empty.length === snapshot.layers.length && !allowEmpty)
       throw new EnvironmentError(`no keys found under ${empty.join(' or ')}; use --allow-empty if this is intended`);
     this.emptyPrefixes = empty;
-    return { ...buildEnvironment(await super.interpret(snapshot), inherited, this.settings), ...fixed };
+    return {
+      ...buildEnvironment(await super.interpret(snapshot), inherited, this.settings, snapshot.layers),
+      ...fixed,
+    };
   }
 }

@@ -1,6 +1,8 @@
 /** Builds the environment of a wrapped command from its configuration. No error contains a value. */
+
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EnvironmentError, toEnvironment } from '../../model/config/environment.ts';
+import type { ConfigLayer } from '../../model/config/layers.ts';
 import { isSealed } from '../../model/config/sealed-text.ts';
 
 /** Linux's limit on `NAME=VALUE` with its terminator. */
@@ -20,6 +22,7 @@ const CREDENTIAL = /^ETCDCTL_(?:USER|USERNAME|PASSWORD|PASSWORD_FILE|AUTH_JWT_TO
 
 export interface EnvironmentRules {
   readonly envPrefix?: string;
+  readonly keepCase?: boolean;
   /** Protected variables that the configuration may set. */
   readonly allowEnv?: readonly string[];
   readonly allowEncrypted?: boolean;
@@ -27,10 +30,15 @@ export interface EnvironmentRules {
 }
 
 /** The configuration overrides inherited variables. @throws EnvironmentError */
-export function buildEnvironment(configuration: object, inherited: Environment, rules: EnvironmentRules): Environment {
+export function buildEnvironment(
+  configuration: object,
+  inherited: Environment,
+  rules: EnvironmentRules,
+  layers: readonly ConfigLayer[] = [],
+): Environment {
   const variables = Object.entries(inherited).filter(([name]) => rules.keepCredentials || !CREDENTIAL.test(name));
   let totalBytes = 0;
-  for (const [suffix, value] of toEnvironment(configuration)) {
+  for (const [suffix, value] of toEnvironment(configuration, layers, rules.keepCase)) {
     const name = (rules.envPrefix ?? '') + suffix;
     if (PROTECTED.some((pattern) => pattern.test(name)) && !rules.allowEnv?.includes(name)) {
       throw new EnvironmentError(

@@ -1,6 +1,6 @@
 /**
  * Runs a wrapped command and forwards signals to it. The command is restarted only for a new environment or after a
- * crash of a canary; any other exit is left to the service manager. It can be process 1 of a container.
+ * crash with a canary or drift; any other exit is left to the service manager. It can be process 1 of a container.
  */
 import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -65,11 +65,11 @@ export class Supervisor {
       if (this.#stopSignal !== undefined) return exitCodeOf(this.#stopSignal);
       if (!isConfigured) return EXIT_WRAPPER_FAILED;
       onConfigured?.();
-      for (;;) {
+      for (let isFirst = true; ; isFirst = false) {
         const { status, isRestart } = await this.#runOnce();
         if (config === undefined || this.#stopSignal !== undefined) return status;
         const drained = registration?.drain();
-        if (!isRestart && !(await this.#recover(config, status))) return status;
+        if (!isRestart && !(await this.#recover(config, status, isFirst))) return status;
         await Promise.all([drained, this.#group?.clean()]);
         if (this.#stopSignal !== undefined) return status;
       }
@@ -126,11 +126,15 @@ export class Supervisor {
   }
 
   /** Returns true if a command that has exited by itself should start again with other values. */
-  async #recover(config: CommandConfig, status: number): Promise<boolean> {
+  async #recover(config: CommandConfig, status: number, isFirst: boolean): Promise<boolean> {
     // A job that has finished must not run twice, but a server may answer the change signal with a clean exit.
     if (!config.isApplied) return status !== 0 || config.settings.onChange !== 'restart';
-    if (status === 0 || !(await config.noteCrashed(status))) return false;
-    this.#options.log.error({ status }, 'the command exited during a canary; returning to the stable release');
+    // A command that has been restarted is a server, for which any exit is a failure.
+    if ((status === 0 && isFirst) || !(await config.noteCrashed(status))) return false;
+    this.#options.log.error(
+      { status },
+      'the command exited with a canary or drifted keys; returning to the stable release',
+    );
     return true;
   }
 

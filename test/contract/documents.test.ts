@@ -1,6 +1,6 @@
 /** A document that is imported without loss has the same meaning in every reader. */
 import { execFileSync } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse as parseProperties, stringify as toProperties } from 'dot-properties';
@@ -151,6 +151,31 @@ it('lets empty values and shorter lists override, in a layer and in a later impo
     for (const tree of await readTrees(app)) expect(tree).toEqual({ origins: [], banner: null, l: ['x', null] });
     expect(await get(`${app}-p.properties`)).toBe('banner: \nl[0]: x\nl[1]: \norigins: \n');
   }
+});
+
+it('reports list items of other writers as conflicts', async () => {
+  for (const index of [0, 1]) await client.put(`/config/adopted/l/${index}`, 'a');
+  await apply('adopted', 'yaml', 'l: [a, a]');
+  await client.put('/config/adopted/l/2', 'a');
+  await expect(apply('adopted', 'yaml', 'l: [a]')).rejects.toThrow('2 conflicts');
+  await apply('adopted', 'yaml', 'l: [a]', '--force');
+  for (const tree of await readTrees('adopted')) expect(tree).toEqual({ l: ['a'] });
+});
+
+it('warns about a hidden .env file and shell-style placeholders', async () => {
+  await mkdir(join(folder, 'dir'));
+  for (const name of ['.env', 'a.env']) await save(`dir/${name}`, `A=\${B:-x}`);
+  const { stderr } = await run('apply', join(folder, 'dir'), '--lossless', '--prefix', '/warned/');
+  expect(stderr).toMatch(/\/\.env: skipped.*\n.*a\.env: has shell-style placeholders/);
+});
+
+it('lets a later layer override a property or variable that is stored under another key', async () => {
+  await apply('spelled', 'properties', 'log=INFO\nlog.file=base\ndb.host=base');
+  await apply('spelled,p', 'properties', 'log.file=prod\nDB_HOST=prod');
+  for (const tree of await readTrees('spelled'))
+    expect(tree).toEqual({ log: 'INFO', 'log.file': 'prod', db: { host: 'base' }, DB_HOST: 'prod' });
+  const exported = await ctl('config', 'show', '/config/spelled/', '/config/spelled,p/', '-w', 'env');
+  expect(exported.trim().split('\n').sort()).toEqual(['DB_HOST=prod', 'LOG=INFO', 'LOG_FILE=prod']);
 });
 
 it('validates markers and quoted names, and returns the types of the schema on request', async () => {

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type RosterClient } from '../../client/index.ts';
 import { ClientStore } from '../../client/model-store.ts';
 import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
@@ -69,6 +69,30 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
     expect(await reencrypt('/c/')).toMatchObject({ code: 1, stderr: expect.stringContaining('re-encrypt 2 values') });
     expect(await read('/c/copy')).toContain('sealed(k2.');
     expect((await run('apply', repository, '--prefix', '/c/', '--plan')).code).toBe(0);
+  });
+
+  it("skips values that are managed by apply with only a team's grants", async () => {
+    await run('apply', await folder({ managed: old }), '--prefix', '/team/');
+    const grants = ['/team/', '/roster/apply/default//team/'].map(
+      (prefix) => `role grant-permission t readwrite ${prefix} --prefix`,
+    );
+    for (const line of [
+      'user add root:pw',
+      'user add t:pw',
+      'role add t',
+      'user grant-role t t',
+      ...grants,
+      'auth enable',
+    ]) {
+      expect(await run(...line.split(' '))).toMatchObject({ code: 0 });
+    }
+    onTestFinished(async () => {
+      await run('auth', 'disable', '--user', 'root:pw');
+    });
+    expect(await reencrypt('/team/', '--user', 't:pw')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('managed by rosterctl apply'),
+    });
   });
 
   it.each(['plain', 'released'])('does not overwrite a concurrent change of a %s key', async (kind) => {

@@ -112,6 +112,27 @@ it('returns to the stable release if a canary crashes during an outage', async (
   await wrapper.prints('10', '20', '10');
 });
 
+it('rejects a canary on which a server exits cleanly, and can keep the case of names', async () => {
+  await publish('pool=10');
+  const wrapper = new Wrapper(['exec', '--keep-case'], ['sh', '-c', 'echo $pool; [ $pool = 20 ] || exec sleep 600']);
+  await poll(readRunning).toEqual([1]);
+  await wrapper.prints('10');
+  await publish('pool=20', '--canary', '1');
+  await wrapper.prints('10', '20', '10');
+});
+
+it('returns to the release, also in its snapshot, if the command cannot start with drifted keys', async () => {
+  await publish('pool=10');
+  await ctl('put', `${P}pool`, '50');
+  const snapshot = join(await newFolder(), 'snapshot');
+  const wrapper = new Wrapper(['exec', '--snapshot', snapshot], ['sh', '-c', SHELL]);
+  await wrapper.prints('50', '10');
+  expect(await readFile(snapshot, 'utf8')).toMatch(/"pool": ?"10"/);
+  await poll(async () => (await ctl('config', 'status', P)).stdout).toContain('exited with status 3');
+  await ctl('put', `${P}pool`, '20');
+  await wrapper.prints('50', '10', '20');
+});
+
 it('neither starts nor restarts with an invalid configuration', async () => {
   expect(await new Wrapper(['exec'], ['true']).gone).toBe(125);
   expect(await new Wrapper(['exec', '--allow-empty'], ['/no/such/program']).gone).toBe(127);

@@ -16,7 +16,7 @@ import type { NodeDirectory } from '../../catalog/nodes.ts';
 import type { Service } from '../../service.ts';
 import type { Layout } from '../../write/layouts.ts';
 import { withPermittedLayouts } from '../../write/permitted-layouts.ts';
-import { type Caller } from '../access/caller.ts';
+import type { Caller } from '../access/caller.ts';
 import type { Callers } from '../access/callers.ts';
 import { layoutAccesses, serviceAccesses } from '../access/service-keys.ts';
 import { formatOrigin, type InstanceEdit, NodeDraft } from './draft.ts';

@@ -73,7 +73,11 @@ export function* mergeSources(sources: readonly Source[]): Work<Property[]> {
     for (const property of layer) {
       const unit = [...indexedParents(property.name)].find((parent) => lists.has(parent)) ?? property.name;
       if (!owners.has(unit)) owners.set(unit, layer);
+      const winner = merged.get(property.name);
       if (owners.get(unit) === layer) merged.set(property.name, property);
+      // The overridden key may be the one that keeps the name apart from a value at its parent.
+      else if (winner && winner.marker === property.marker && property.key.includes('("'))
+        merged.set(property.name, { ...winner, key: property.key });
       yield;
     }
   }
