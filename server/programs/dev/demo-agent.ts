@@ -67,7 +67,7 @@ export async function startDemoAgent(options: DemoAgentOptions): Promise<DemoAge
   };
   const api = sourcesOfApi(flags)!;
   const layouts = LAYOUTS.map(parseLayout);
-  const settings = { hostname: hostname(), files, layouts, onChange, sources: Object.values(api) };
+  const settings = { hostname: hostname(), files, layouts, onChange, api };
   const { agent, close: closeAgent } = await startWithOverrides(client, settings);
   const connect = (credentials: Credentials) => new Client({ endpoints: [url], ...credentials });
   const parts = { agent, api, store: client, connect, log: silentLogger };
