@@ -62,7 +62,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
 
   it.each([
     ['', 'the file is empty'],
-    ['{"properties": {},}', 'JSON does not allow a trailing comma before }'],
+    ['{"properties": {} "a": 1}', 'invalid JSON: comma expected at line 1'],
     ['{"port": 8080}', 'standard input: '],
     ['{"listen": 8080}', 'the schema defines no keys'],
     [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'schemas are limited to 64 KiB'],

@@ -14,8 +14,20 @@ const STATUSES = ['passing', 'passing', 'passing', 'warning', 'critical'];
 const KEYS = ['a', 'ab', 'a/', 'a/b', 'a/c/d', 'app,prod/ü x'];
 const PREFIXES = ['a', 'a/', 'a/c', 'app'];
 const TXN_VERBS = [
-  ...['set', 'set', 'set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'],
-  ...['get', 'get-tree', 'check-index', 'check-session', 'check-not-exists'],
+  'set',
+  'set',
+  'set',
+  'cas',
+  'lock',
+  'unlock',
+  'delete',
+  'delete-cas',
+  'delete-tree',
+  'get',
+  'get-tree',
+  'check-index',
+  'check-session',
+  'check-not-exists',
 ];
 
 /** What Consul has at present. */
@@ -39,7 +51,11 @@ const atEachNode = (method: Request['method'], paths: readonly string[]): Reques
 
 /** Together, these show the whole state. */
 export const STATE_READS = atEachNode('GET', [
-  ...['agent/services', 'agent/checks', 'health/state/any', 'session/list', 'kv/?recurse'],
+  'agent/services',
+  'agent/checks',
+  'health/state/any',
+  'session/list',
+  'kv/?recurse',
   ...NAMES.map((name) => `health/service/${name}`),
 ]);
 

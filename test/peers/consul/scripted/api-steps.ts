@@ -140,8 +140,15 @@ export const STEPS: readonly Step[] = [
 
   // Invalid and rare reads.
   ...[
-    ...['agent/maintenance', 'catalog/register', 'catalog/service/', 'health/state/unknown', 'query', 'acl/tokens'],
-    ...['health/connect/web', 'catalog/connect/web', 'catalog/datacenters?dc=dc2'],
+    'agent/maintenance',
+    'catalog/register',
+    'catalog/service/',
+    'health/state/unknown',
+    'query',
+    'acl/tokens',
+    'health/connect/web',
+    'catalog/connect/web',
+    'catalog/datacenters?dc=dc2',
     ...['passing=false', 'passing=x', 'filter=Foo+==+1'].map((query) => `health/service/web?${query}`),
     ...['dc=dc2', 'index=x', 'wait=2', 'stale&consistent', 'cached&consistent'].map(
       (query) => `catalog/service/web?${query}`,
