@@ -23,6 +23,8 @@ export interface Query {
   readonly catalog: Catalog;
   readonly nodes: NodeDirectory;
   readonly datacenter: string;
+  /** The index of the query's topic. */
+  readonly index: number;
   /** The last segment of the path. */
   readonly subject: string;
   /** The spellings of the service name that the caller may read. */
@@ -118,7 +120,10 @@ function readNodeChecks(query: Query): Result {
 function readChecksInState(query: Query): Result {
   const groups = selectNodes(query).map((node) => ({ node, entries: listEntries(query, node) }));
   const isWanted = ({ Status }: CheckView): boolean => query.subject === 'any' || query.subject === Status;
-  return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, isWanted)) };
+  // Go's watch, which Traefik uses, ignores an unchanged body, and an instance without checks has no row of its own.
+  const stamp = (check: CheckView): CheckView =>
+    query.subject === 'any' && check.CheckID === 'serfHealth' ? { ...check, ModifyIndex: query.index } : check;
+  return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, isWanted).map(stamp)) };
 }
 
 function listChecks(node: CatalogNode, entries: Entry[], isWanted = (_check: CheckView) => true): readonly CheckView[] {

@@ -70,7 +70,7 @@ export class Responder {
     const shownIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
     const headers = buildHeaders(context, shownIndex, this.#cache.has(key));
     const build = (isAbandoned: () => boolean): Promise<Buffer> =>
-      this.#build(context, endpoint, { subject, services, onlyPassing }, isAbandoned);
+      this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
     const body = await this.#cache.get(key, index, () => isClientGone(context), build);
     this.#unsent.reserve(body, (release) => onClientGone(context, release));
     await waits.pacer.turn();
@@ -106,7 +106,7 @@ export class Responder {
   #build(
     context: Context,
     endpoint: Endpoint,
-    selection: Pick<Query, 'subject' | 'services' | 'onlyPassing'>,
+    selection: Pick<Query, 'index' | 'subject' | 'services' | 'onlyPassing'>,
     isAbandoned: () => boolean,
   ): Promise<Buffer> {
     const { catalog, nodes, waits } = this.#parts;
