@@ -1,5 +1,6 @@
 /** Where Roster's programs keep their records, and report about services, programs and files. */
 
+import { BACKUPS_PREFIX } from './backup-report.ts';
 import { NODES_PREFIX } from './fleet/node-record.ts';
 import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from './releases/report.ts';
 import { PUBLISHED_PREFIX } from './renderer-report.ts';
@@ -13,6 +14,7 @@ import { READS_PREFIX } from './services/reads.ts';
  * asked for. What operators decide (override.ts) is none of them.
  */
 export const REPORT_PREFIXES = [
+  BACKUPS_PREFIX,
   FAILURES_PREFIX,
   HOLDS_PREFIX,
   NODES_PREFIX,

@@ -154,6 +154,7 @@ const allowed: Record<string, readonly string[]> = {
   ],
   'server/api/http': ['lib/flags', 'lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
   'server/api/monitoring': [
+    'model/backup-report.ts',
     'lib/grpc/call',
     'server/api/rpc',
     'server/member/measurements',
@@ -282,6 +283,7 @@ const allowed: Record<string, readonly string[]> = {
 
   // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
   ctl: [
+    'core/auth/permit.ts',
     'server/programs/snapshot',
     'server/storage',
     'server/config',

@@ -17,7 +17,7 @@ import type {
 import type { InternalRequest, V2Request } from '../wire/stored.ts';
 import { V2Op } from '../wire/stored.ts';
 import type { AuthStore, Refusal } from './auth-store.ts';
-import type { Permit } from './permit.ts';
+import { BACKUP_ROLE, type Permit } from './permit.ts';
 
 /** The keys attached to each lease. */
 export interface LeaseKeys {
@@ -33,6 +33,11 @@ export function deniedUnless(permitted: boolean): Refusal {
 
 export function needsRoot(permit: Permit): Refusal {
   return deniedUnless(permit.isRoot);
+}
+
+/** A snapshot also contains password hashes, so permission to read all keys is not enough. */
+export function snapshotNeeds(permit: Permit): Refusal {
+  return deniedUnless(permit.isRoot || (permit.hasRole(BACKUP_ROLE) && permit.mayRead('\0', '\0')));
 }
 
 /** Any user may make this request; that there is a user has been checked before. */

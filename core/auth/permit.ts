@@ -8,6 +8,8 @@ import { type KeyRange, keyRange, RangeSet } from './ranges.ts';
 
 /** Users with this role may do everything. It can be granted without being defined. */
 export const ROOT_ROLE = 'root';
+/** Users with this role may save snapshots, if they may also read all keys. */
+export const BACKUP_ROLE = 'roster:backup';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
 

@@ -11,6 +11,7 @@ import {
   needsUser,
   putNeeds,
   rangeNeeds,
+  snapshotNeeds,
   txnNeeds,
 } from '../auth/needs.ts';
 import * as h from '../wire/history.ts';
@@ -217,7 +218,7 @@ export const rpcs = {
   }),
   snapshot: rpc('/etcdserverpb.Maintenance/Snapshot', m.SnapshotRequest, m.SnapshotResponse, {
     streaming: 'responses',
-    access: ROOT.local,
+    access: { when: 'local', need: snapshotNeeds },
     learner: 'always',
     http: ['/v3/maintenance/snapshot'],
   }),

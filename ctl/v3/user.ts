@@ -3,6 +3,8 @@ import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { AuthStatusResponse } from '../../core/wire/messages.ts';
+import { addPresetFlags, type PresetFlags, parsePresetFlags } from '../access/preset-flags.ts';
+import { addPresetUser } from '../access/preset-user.ts';
 import { onByDefault } from '../arguments.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { expectText } from '../input.ts';
@@ -14,7 +16,7 @@ import { change } from './confirmed-change.ts';
 import { expectArguments } from './numbers.ts';
 import { printRole } from './role.ts';
 
-interface AddFlags {
+interface AddFlags extends PresetFlags {
   interactive: boolean;
   newUserPassword: string;
   password?: boolean;
@@ -26,14 +28,19 @@ export function addUserCommands(program: Command, context: Context): void {
   const user = program.command('user').description('Manages users and their roles');
   const interactive = () =>
     onByDefault('--interactive', 'prompt for the password; set to false to read it from standard input');
-  user
-    .command('add [args...]')
+  addPresetFlags(user.command('add [args...]'))
     .usage('<user name or user:password> [options]')
     .description('Adds a new user')
     .addOption(interactive())
     .option('--new-user-password <password>', 'supply password from the command line flag', '')
     .option('--no-password', 'create a user without password (CN based auth only)')
-    .addHelpText('after', '\nExample:\n  $ rosterctl user add alice --interactive=false < password')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ rosterctl user add alice --interactive=false < password
+  $ rosterctl user add web-ci --preset publisher --prefix /config/web/`,
+    )
     .action((args: string[], flags: AddFlags) => add(context, args, flags));
   user
     .command('delete [args...]')
@@ -123,16 +130,22 @@ async function status(context: Context, args: readonly string[]): Promise<void> 
 
 async function add(context: Context, args: readonly string[], flags: AddFlags): Promise<void> {
   expectArguments(args, 1, 'user add command requires user name as its argument');
-  const { name, password } = await newUser(context, args[0]!, flags);
-  const request = { name, password, options: { no_password: flags.password === false } };
-  await change(context, rpcs.userAdd, request, `User ${name} created`);
+  const preset = parsePresetFlags(flags);
+  const { name, password } = parseNewUser(args[0]!, flags);
+  const describeUser = async () => ({
+    name,
+    password: password ?? (await passwordFor(context, name, flags.interactive)),
+    options: { no_password: flags.password === false },
+  });
+  if (preset === undefined) await change(context, rpcs.userAdd, await describeUser(), `User ${name} created`);
+  else await addPresetUser(context, name, preset, describeUser);
 }
 
-async function newUser(context: Context, text: string, flags: AddFlags): Promise<{ name: string; password: string }> {
+function parseNewUser(text: string, flags: AddFlags): { name: string; password?: string } {
   if (flags.password === false) return { name: text, password: '' };
   if (flags.newUserPassword !== '') return { name: text, password: flags.newUserPassword };
   const colon = text.indexOf(':');
-  if (colon === -1) return { name: text, password: await passwordFor(context, text, flags.interactive) };
+  if (colon === -1) return { name: text };
   if (colon === 0) throw new CommandError('empty user name is not allowed', Exit.BAD_ARGUMENTS);
   return { name: text.slice(0, colon), password: text.slice(colon + 1) };
 }

@@ -7,6 +7,8 @@ import { sha256 } from '../sha256.ts';
 import { type Entry, listEntries, readIfPermitted, type Store, type Write } from '../store.ts';
 
 const RECORDS_PREFIX = '/roster/apply/';
+/** The records of `apply` without --name. Followed by the prefix. */
+export const DEFAULT_APPLIED_PREFIX = `${RECORDS_PREFIX}default/`;
 
 /** The double slash ends the prefix, so that the records of `/a/` do not include those of `/a/b/`. */
 export const appliedStart = (name: string, prefix: ByteText): ByteText =>
@@ -31,7 +33,7 @@ export async function readManagedTest(store: Store, prefix: ByteText): Promise<(
   const identify = (key: ByteText, record: string): string => record + key.split('/').filter(Boolean).join('/');
   const records =
     (await readIfPermitted(store, listEntries(store, RECORDS_PREFIX))) ??
-    (await listEntries(store, `${RECORDS_PREFIX}default/${prefix}`));
+    (await listEntries(store, DEFAULT_APPLIED_PREFIX + prefix));
   const known = new Set(
     records.map(({ key, value }) => identify(key.slice(key.indexOf('/', RECORDS_PREFIX.length)), value)),
   );

@@ -1,0 +1,84 @@
+/** The permissions that each kind of user needs. `rosterctl user add --preset` and the table in docs/keys.md use them. */
+import { BACKUPS_PREFIX } from '../backup-report.ts';
+import { NODES_PREFIX } from '../fleet/node-record.ts';
+import { DEFAULT_APPLIED_PREFIX } from '../releases/applied.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../releases/prefixes.ts';
+import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
+import { PUBLISHED_PREFIX } from '../renderer-report.ts';
+import { SCHEMAS_PREFIX } from '../schemas/schema.ts';
+import { DRAINS_PREFIX } from '../services/drain-record.ts';
+import { FAILURES_PREFIX } from '../services/failure.ts';
+import { ADDRESSES_PREFIX, HOLDS_PREFIX, MARKERS_PREFIX, WRITERS_PREFIX } from '../services/hold-marker.ts';
+import { DEFAULT_PREFIXES } from '../services/layout.ts';
+import { OVERRIDES_PREFIX } from '../services/override.ts';
+import { READS_PREFIX } from '../services/reads.ts';
+import { NAME_KEY } from '../store-name.ts';
+
+export const PRESETS = ['agent', 'renderer', 'application', 'publisher', 'viewer', 'backup'] as const;
+export type Preset = (typeof PRESETS)[number];
+
+export interface Scope {
+  /** Each ends with a slash. Default: none. */
+  readonly prefix?: readonly string[];
+  /** Default: all. */
+  readonly service?: readonly string[];
+  /** Default: all. */
+  readonly node?: readonly string[];
+}
+
+export interface Grant {
+  /** The empty prefix covers all keys. */
+  readonly prefix: string;
+  readonly access: 'read' | 'readwrite';
+}
+
+export interface Rule {
+  readonly prefixes: readonly string[];
+  /** The part of the scope that is appended to each prefix. */
+  readonly per?: keyof Scope;
+  readonly read?: readonly Preset[];
+  readonly readwrite?: readonly Preset[];
+}
+
+const SUBSCRIBERS = ['renderer', 'application'] as const;
+const READERS = [...SUBSCRIBERS, 'viewer'] as const;
+const LAYOUTS = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
+
+export const RULES: readonly Rule[] = [
+  { prefixes: [''], per: 'prefix', read: READERS, readwrite: ['agent', 'publisher'] },
+  { prefixes: [CONFIGURATIONS_PREFIX, RELEASES_PREFIX], per: 'prefix', read: READERS, readwrite: ['publisher'] },
+  { prefixes: [SUBSCRIBERS_PREFIX], per: 'prefix', read: ['publisher', 'viewer'], readwrite: SUBSCRIBERS },
+  { prefixes: [SCHEMAS_PREFIX, DEFAULT_APPLIED_PREFIX], per: 'prefix', read: ['viewer'], readwrite: ['publisher'] },
+  { prefixes: LAYOUTS, per: 'service', read: [...READERS, 'publisher'], readwrite: ['agent'] },
+  { prefixes: [FAILURES_PREFIX, READS_PREFIX, MARKERS_PREFIX], per: 'service', read: ['viewer'], readwrite: ['agent'] },
+  { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
+  // Not per service, because a reader of many services watches the whole prefixes.
+  { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READERS] },
+  { prefixes: [NODES_PREFIX], per: 'node', readwrite: ['agent', 'renderer'] },
+  { prefixes: [PUBLISHED_PREFIX], per: 'node', readwrite: ['renderer'] },
+  { prefixes: [NODES_PREFIX, PUBLISHED_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
+  { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
+  { prefixes: [''], read: ['backup'] },
+];
+
+export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
+  const suffixes = {
+    prefix: scope.prefix ?? [],
+    service: scope.service?.map((name) => `${name}/`) ?? [''],
+    node: scope.node?.map((name) => `${encodeURIComponent(name)}/`) ?? [''],
+  };
+  return RULES.flatMap((rule) => {
+    const access = findAccess(rule, preset);
+    if (access === undefined) return [];
+    const endings = rule.per === undefined ? [''] : suffixes[rule.per];
+    return rule.prefixes.flatMap((prefix) => endings.map((ending) => ({ prefix: prefix + ending, access })));
+  });
+}
+
+export function isScopedBy(preset: Preset, part: keyof Scope): boolean {
+  return RULES.some((rule) => rule.per === part && findAccess(rule, preset) !== undefined);
+}
+
+function findAccess(rule: Rule, preset: Preset): Grant['access'] | undefined {
+  return (['readwrite', 'read'] as const).find((access) => rule[access]?.includes(preset));
+}

@@ -1,0 +1,18 @@
+/** A member knows only that it sent a snapshot. This record says that a snapshot was also stored and verified. */
+import { isIntegerUpTo, objectOf } from './json.ts';
+
+export const BACKUPS_PREFIX = '/_roster/backups/';
+export const BACKUP_REPORT_KEY = `${BACKUPS_PREFIX}latest`;
+
+export interface BackupReport {
+  readonly savedMs: number;
+}
+
+export function writeBackupReport({ savedMs }: BackupReport): string {
+  return JSON.stringify({ savedMs });
+}
+
+export function readBackupReport(text: string): BackupReport | undefined {
+  const { savedMs } = objectOf(text);
+  return isIntegerUpTo(savedMs, Number.MAX_SAFE_INTEGER) ? { savedMs } : undefined;
+}
