@@ -9,6 +9,7 @@ import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RosterError } from '../../core/errors.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import { BACKUP_REPORT_KEY, writeBackupReport } from '../../model/backup-report.ts';
 import { type FolderLock, lockFolder } from '../../server/storage/disk/folder-lock.ts';
 import { backupFiles, backupPath } from '../../server/storage/snapshot/backup-folder.ts';
 import { snapshotStatus } from '../../server/storage/snapshot/status.ts';
@@ -26,6 +27,7 @@ interface BackupFlags {
   keep?: number;
   keepFor?: number;
   archive?: boolean;
+  report?: boolean;
   listen?: string;
 }
 
@@ -53,6 +55,7 @@ export function addBackupCommand(program: Command, context: Context): void {
       duration('keep-for'),
     )
     .option('--archive', 'also archive every change, for point-in-time recovery (requires --every)')
+    .option('--report', 'record each backup in the store, for doctor and the backup age alert')
     .option(...LISTEN_FLAG)
     .addHelpText(
       'after',
@@ -120,6 +123,7 @@ async function fill(context: Context, folder: string, flags: BackupFlags, tracke
   if (flags.every === undefined) {
     await takeSnapshot(context, folder);
     await prune(context, folder, flags);
+    if (flags.report) await report(context);
     return;
   }
   const archiver = flags.archive === true ? new ChangeArchiver(context, folder, tracker) : undefined;
@@ -161,6 +165,7 @@ async function repeat(
       const save = () => takeSnapshot(context, folder);
       await (archiver?.withSnapshot(save) ?? save());
       await prune(context, folder, flags);
+      if (flags.report) await report(context);
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof RosterError || error instanceof CommandError)) throw error;
@@ -192,6 +197,16 @@ async function takeSnapshot(context: Context, folder: string): Promise<number> {
     context.print(`saved ${basename(path)}: revision ${revision}, ${humanBytes(status.totalBytes)}`);
   });
   return revision;
+}
+
+/** A cluster that rejects writes can still be backed up, so a failure is only a warning. */
+async function report(context: Context): Promise<void> {
+  try {
+    await context.client.put(BACKUP_REPORT_KEY, writeBackupReport({ savedMs: Date.now() }), context.call);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    context.warn(`the snapshot was saved, but cannot be reported in ${BACKUP_REPORT_KEY}: ${error.message}`);
+  }
 }
 
 /** Deletes snapshots beyond --keep or older than --keep-for, and the changes that only they need. */

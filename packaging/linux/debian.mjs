@@ -52,7 +52,7 @@ export function makeDebianPackage({ folder, file, version, arch, isFast }) {
     cpSync(join(folder, SBOM_FILE), place(`usr/share/roster/${SBOM_FILE}`));
     for (const [from, to] of Object.entries(FILES)) cpSync(join(root, from), place(to), { recursive: true });
     for (const path of FOLDERS) mkdirSync(join(work, path), { recursive: true });
-    for (const name of namesIn('packaging/systemd', '.service'))
+    for (const name of ['.service', '.timer'].flatMap((suffix) => namesIn('packaging/systemd', suffix)))
       cpSync(join(root, 'packaging/systemd', name), place(`usr/lib/systemd/system/${name}`));
     for (const name of namesIn('dist/man', '.1'))
       writeFileSync(place(`usr/share/man/man1/${name}.gz`), gzipSync(readFileSync(join(root, 'dist/man', name))));
