@@ -1,33 +1,19 @@
 /** Asks questions on the terminal, with hidden input for passwords. Fails without a terminal instead of waiting. */
 import { createInterface } from 'node:readline';
-import { Writable } from 'node:stream';
+import { readHiddenLine } from '../lib/host/hidden-input.ts';
 import { REPLACEMENT } from '../lib/host/raw-process.ts';
 import { CommandError, Exit, type Io } from './context.ts';
 
-const silent = () => new Writable({ write: (_chunk, _encoding, done) => done() });
-
 /** Reads a hidden line. Rejects with a CommandError if there is no terminal. */
-export function askSecret(io: Io, question: string): Promise<string> {
+export async function askSecret(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) {
     const why = 'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
-    return Promise.reject(new CommandError(why, Exit.BAD_ARGUMENTS));
+    throw new CommandError(why, Exit.BAD_ARGUMENTS);
   }
-  io.stderr.write(question);
-  const reader = createInterface({ input: io.stdin, output: silent(), terminal: true });
-  return new Promise((resolve, reject) => {
-    let answered = false;
-    reader.once('line', (line) => {
-      answered = true;
-      reader.close();
-      if (line.includes(REPLACEMENT)) reject(new CommandError('the password is not valid UTF-8', Exit.BAD_ARGUMENTS));
-      else resolve(line);
-    });
-    reader.once('close', () => {
-      io.stderr.write('\n');
-      if (!answered) reject(new CommandError('no password was entered', Exit.INTERRUPTED));
-    });
-    reader.once('SIGINT', () => reader.close());
-  });
+  const line = await readHiddenLine(io, question);
+  if (line === undefined) throw new CommandError('no password was entered', Exit.INTERRUPTED);
+  if (line.includes(REPLACEMENT)) throw new CommandError('the password is not valid UTF-8', Exit.BAD_ARGUMENTS);
+  return line;
 }
 
 /** Asks twice for a new password. */

@@ -140,7 +140,14 @@ const allowed: Record<string, readonly string[]> = {
   'server/member/upkeep': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
 
   'server/api/threads': [],
-  'server/api/security': ['server/api/threads', 'server/config', 'lib/flags', 'lib/host', 'core'],
+  'server/api/security': [
+    'server/storage/disk/marker.ts',
+    'server/api/threads',
+    'server/config',
+    'lib/flags',
+    'lib/host',
+    'core',
+  ],
   'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
     'model/authors.ts',
@@ -272,6 +279,7 @@ const allowed: Record<string, readonly string[]> = {
   ],
   // Commands of one file, which work on the files of a stopped member.
   'server/programs': [
+    'lib/host',
     'server/api/security',
     'server/member/start',
     'server/storage',

@@ -51,7 +51,7 @@ export interface NodeParts {
 }
 
 /** The requester of internal requests. */
-const ITSELF = { user: '', auth_revision: 0, internal: true } as const;
+export const ITSELF = { user: '', auth_revision: 0, internal: true } as const;
 
 /** Throws a RosterError DATA_LOSS when log and state on disk do not match. */
 export function createParts(config: NodeConfig, world: World, recovered: RecoveredLog): NodeParts {

@@ -9,16 +9,22 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import { describeFlags } from '../../lib/flags/help.ts';
 import { type FlagTable, parseFlags } from '../../lib/flags/table.ts';
 import { flag, literal } from '../../lib/flags/values.ts';
+import { stageRootPassword } from '../api/security/root-password-reset.ts';
 import { createLogger } from '../config/log.ts';
 import { openStorage } from '../member/start/open-storage.ts';
 import { calledBack } from '../storage/disk/called-back.ts';
 import { MARKER } from '../storage/disk/marker.ts';
+import { readNewPassword } from './new-password.ts';
 
 const flags = {
   'data-dir': literal('', 'data directory of the stopped member'),
   'accept-loss': flag(
     false,
     'recover a single-member cluster from its database when the write-ahead log is damaged or missing; writes acknowledged in the last few seconds before shutdown may be lost',
+  ),
+  'reset-root-password': flag(
+    false,
+    'prompt for a new root password, or read it from standard input; the whole cluster uses it once this member has started',
   ),
 } as const satisfies FlagTable;
 
@@ -40,6 +46,7 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
   };
   const nothing = refuse('not a Roster data directory');
   if (!fs.existsSync(join(dataDir, MARKER))) nothing();
+  const password = values['reset-root-password'] ? await readNewPassword('root') : undefined;
   const storage = await openStorage({
     dataDir,
     bootstrap: nothing,
@@ -55,12 +62,16 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
   const { machine, recovered, identity } = storage;
   const last = recovered.prevIndex + recovered.entries.length;
   const lastTerm = recovered.entries.at(-1)?.term ?? recovered.prevTerm;
-  await calledBack((done) => storage.wal.close(done));
-  await storage.close();
+  try {
+    if (password !== undefined) await stageRootPassword(dataDir, machine.auth, password);
+  } finally {
+    await calledBack((done) => storage.wal.close(done));
+    await storage.close();
+  }
   return `member     ${identity.memberId.toString(16)} of cluster ${identity.clusterId.toString(16)}
 database   entries up to ${machine.appliedIndex}, revision ${machine.store.revision}
 log        entries up to ${last}
 last entry ${last} of term ${lastTerm}
 The member is ready to start.
-`;
+${password === undefined ? '' : 'The new root password takes effect once it has started and has quorum.\n'}`;
 }

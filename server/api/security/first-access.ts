@@ -6,12 +6,11 @@
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { ROOT_USER } from '../../../core/auth/auth-store.ts';
 import { ROOT_ROLE } from '../../../core/auth/permit.ts';
-import { RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
-import type { Passwords } from './passwords.ts';
+import { hashPassword, type Passwords } from './passwords.ts';
 
 export interface FirstAccessWorld {
   readonly machine: Pick<StateMachine, 'auth' | 'store'>;
@@ -44,9 +43,7 @@ export async function firstAccess(
     }
     return undefined;
   }
-  const hash = await new Promise<Uint8Array>((resolve, reject) => {
-    passwords.hash(password, (result) => (result instanceof RosterError ? reject(result) : resolve(result)));
-  });
+  const hash = await hashPassword(passwords, password);
   return (signal) => protect(hash, world, signal);
 }
 

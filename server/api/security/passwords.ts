@@ -48,6 +48,12 @@ export interface Passwords {
   close(): Promise<void>;
 }
 
+export function hashPassword(passwords: Passwords, password: string): Promise<Uint8Array> {
+  return new Promise((resolve, reject) => {
+    passwords.hash(password, (result) => (result instanceof RosterError ? reject(result) : resolve(result)));
+  });
+}
+
 /** Whether `hash` is a valid bcrypt hash. */
 export function isBcryptHash(hash: Uint8Array): boolean {
   return /^\$2[aby]\$(?:0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}$/.test(Buffer.from(hash).toString('latin1'));

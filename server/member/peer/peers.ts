@@ -16,6 +16,7 @@ import { PEER_DEFAULTS } from './limits.ts';
 import type { KeysHash, MemberStatus, PeerAnswers } from './peer-app.ts';
 import { fetchHash, fetchStatus, fetchVersion } from './peer-client.ts';
 import type { MemberVersion } from './peer-schemas.ts';
+import { findRelocatedPeers } from './relocation.ts';
 import { PeerServer } from './server.ts';
 import { PeerTransport, type SentCounters } from './transport.ts';
 
@@ -41,6 +42,7 @@ export class Peers implements Transport {
   readonly #transport: PeerTransport;
   readonly #server: PeerServer;
   readonly #addresses: AddressBook;
+  readonly #relocated: ReadonlyMap<string, readonly string[]>;
   readonly #ticker: NodeJS.Timeout;
 
   constructor(options: PeersOptions) {
@@ -48,6 +50,7 @@ export class Peers implements Transport {
     this.#options = options;
     this.#tls = options.tls;
     this.#addresses = new AddressBook(identity.memberId, PEER_DEFAULTS.strangersMax);
+    this.#relocated = findRelocatedPeers(machine.membership.member(identity.memberId), options.flags);
     this.#transport = new PeerTransport({
       identity,
       tls: this.#tls,
@@ -149,7 +152,10 @@ export class Peers implements Transport {
   #follow(): void {
     const { members, removed } = this.#options.machine.membership;
     this.#addresses.setMembers(
-      members.map(({ ID, peerURLs }) => ({ id: ID, peerUrls: peerURLs })),
+      members.map(({ ID, name, peerURLs }) => ({
+        id: ID,
+        peerUrls: [...peerURLs, ...(this.#relocated.get(name) ?? [])],
+      })),
       removed,
     );
     this.#connect();

@@ -74,6 +74,6 @@ export function warnOfOtherPeerUrls(
       'peer-urls': self.peerURLs,
       'initial-advertise-peer-urls': advertised,
     },
-    'the data directory was created with different --initial-* flags, so the new values are ignored; use rosterctl member update to change the peer URLs',
+    'the data directory was created with different --initial-* flags, so the new values are ignored; use rosterctl member update to change the peer URLs. If all members have moved, first restart each with the new URLs in --initial-cluster',
   );
 }

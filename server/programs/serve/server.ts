@@ -9,6 +9,7 @@ import { unhealthyReason } from '../../api/monitoring/probes.ts';
 import type { Schemas } from '../../api/schemas/schemas.ts';
 import { readAuthToken, weakSecret } from '../../api/security/auth-token.ts';
 import { firstAccess } from '../../api/security/first-access.ts';
+import { commitRootPassword } from '../../api/security/root-password-reset.ts';
 import { Security } from '../../api/security/security.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
@@ -320,6 +321,7 @@ export class Server implements RunningServer {
         publish: async () => {
           await this.#publish();
           await protect?.(this.#ending.signal);
+          await this.#commitRootPassword();
         },
         onJoined: () => this.#join(),
         onProgress: (status) => this.#options.onProgress?.(status),
@@ -327,6 +329,15 @@ export class Server implements RunningServer {
       },
       end,
     );
+  }
+
+  #commitRootPassword(): Promise<void> {
+    const log = this.#log;
+    const onReset = () => this.#options.audit?.add({ rpc: 'roster recover --reset-root-password' });
+    return commitRootPassword(
+      { dataDir: this.#flags['data-dir'], auth: this.#storage.machine.auth, node: this.#node, log, onReset },
+      this.#ending.signal,
+    ).catch((error: unknown) => log.error({ error }, 'cannot complete the root password reset'));
   }
 
   #publish(): Promise<void> {

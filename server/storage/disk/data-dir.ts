@@ -10,6 +10,7 @@ import { diskError, systemCode } from './disk-error.ts';
 import { remoteWarning } from './file-system.ts';
 import { type FolderLock, isFolderLockName, type LockOptions, lockFolder } from './folder-lock.ts';
 import { DATA_FORMAT, MARKER, type Marker, readMarker, syncFolder, writeMarker } from './marker.ts';
+import { inheritOwner } from './ownership.ts';
 
 const DIRECTORY_MODE = 0o700;
 
@@ -25,7 +26,7 @@ export interface DataDir {
   readonly marker: Marker;
   /** Updates `roster.json` durably. Throws a RosterError. */
   mark(changes: Partial<Marker>): void;
-  /** Releases the lock. */
+  /** Gives the files that root has created to the directory's owner, and releases the lock. */
   close(): void;
 }
 
@@ -60,13 +61,15 @@ async function open(root: string, { warn = () => {}, walDir, wait, onWait }: Dat
   const markerPath = join(root, MARKER);
   if (readMarker(markerPath) === undefined) refuseForeign(root);
   const locks = [await lockFolder(root, { what: 'data directory', warn, wait, onWait })];
+  const walPath = join(root, 'member', 'wal');
   const release = () => {
+    // The log may be a link to a directory with an owner of its own.
+    for (const directory of [root, walPath]) restoreOwner(directory, warn);
     for (const lock of locks.splice(0).reverse()) lock.release();
   };
   try {
     // The previous owner may have created it during the wait.
     let marker = readMarker(markerPath);
-    const walPath = join(root, 'member', 'wal');
     if (isPresent(walPath) && !fs.existsSync(walPath)) {
       throw refusal(
         `the write-ahead log for ${root} is in ${fs.readlinkSync(walPath)}, which does not exist; check that its disk is mounted`,
@@ -107,6 +110,14 @@ async function open(root: string, { warn = () => {}, walDir, wait, onWait }: Dat
   } catch (error) {
     release();
     throw error;
+  }
+}
+
+function restoreOwner(directory: string, warn: (message: string) => void): void {
+  try {
+    inheritOwner(directory);
+  } catch (error) {
+    warn(`cannot give the files in ${directory} to its owner: ${(error as Error).message}`);
   }
 }
 

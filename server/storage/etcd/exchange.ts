@@ -5,6 +5,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { MARKER, syncFolder } from '../disk/marker.ts';
+import { inheritOwner } from '../disk/ownership.ts';
 import { refusal } from './refusal.ts';
 
 /** Where the files of etcd are afterwards. */
@@ -37,20 +38,12 @@ export function clear(root: string): void {
 
 /** Moves the new directory, which is in UNFINISHED, to the place of etcd's. */
 export function exchange(root: string): void {
-  if (process.geteuid?.() === 0) inheritOwner(join(root, UNFINISHED), root);
+  inheritOwner(join(root, UNFINISHED), root);
   fs.renameSync(join(root, UNFINISHED), join(root, COMPLETE));
   syncFolder(root);
   fs.renameSync(join(root, 'member'), join(root, KEPT));
   syncFolder(root);
   finishExchange(root);
-}
-
-/** Root converts the directory, but its owner runs the member. */
-function inheritOwner(directory: string, root: string): void {
-  const { uid, gid } = fs.statSync(root);
-  for (const name of fs.readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
-    fs.lchownSync(join(directory, name), uid, gid);
-  }
 }
 
 /** The marker comes last, because without it the directory is not one of Roster. */

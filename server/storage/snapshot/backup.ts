@@ -7,6 +7,7 @@ import { basename, join, resolve } from 'node:path';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { openDataDir } from '../disk/data-dir.ts';
 import { isFolderLockName } from '../disk/folder-lock.ts';
+import { inheritOwner } from '../disk/ownership.ts';
 
 /** Copies `from` to `to`, which must be missing or empty. Rejects with a RosterError if the copy cannot be made. */
 export async function backupDataDir(from: string, to: string): Promise<void> {
@@ -22,6 +23,7 @@ export async function backupDataDir(from: string, to: string): Promise<void> {
     // Follows links, so that the backup includes a log in another directory.
     const filter = (path: string) => !isFolderLockName(basename(path));
     fs.cpSync(source, target, { recursive: true, dereference: true, filter });
+    inheritOwner(target);
   } finally {
     dataDir.close();
   }

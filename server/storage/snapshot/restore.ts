@@ -20,6 +20,7 @@ import { type InitialFlags, initialMembers } from '../../config/initial-cluster.
 import { calledBack } from '../disk/called-back.ts';
 import { openDataDir } from '../disk/data-dir.ts';
 import { LmdbBackend } from '../disk/lmdb-backend.ts';
+import { inheritOwner } from '../disk/ownership.ts';
 import type { ArchivedChanges } from './change-archive.ts';
 import { SnapshotFile } from './file.ts';
 import type { SnapshotFacts } from './format.ts';
@@ -71,6 +72,7 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
       if (options.walDir !== undefined) giveBack.push(claim(resolve(options.walDir), 'wal-dir'));
       const temporary = join(target, TEMPORARY);
       const revision = await build(temporary, file, options, identity);
+      inheritOwner(temporary, target);
       moveUp(temporary, target);
       return { identity, revision, facts: file.facts };
     } catch (error) {

@@ -1,0 +1,78 @@
+/**
+ * Resets a lost root password. Editing one member's database would make the members diverge, so `roster recover` only
+ * leaves the new hash in the data directory, and the member proposes it as an ordinary log entry on its next start.
+ */
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type AuthStore, ROOT_USER } from '../../../core/auth/auth-store.ts';
+import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import type { Node } from '../../../core/node/node.ts';
+import { ITSELF } from '../../../core/node/parts.ts';
+import { replaceFile } from '../../../lib/host/replace-file.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import type { Logger } from '../../config/log.ts';
+import { syncFolder } from '../../storage/disk/marker.ts';
+import { hashPassword, isBcryptHash, WorkerPasswords } from './passwords.ts';
+
+const FILE = 'root-password-reset';
+const RETRY_MS = 1_000;
+
+export interface ResetParts {
+  readonly dataDir: string;
+  readonly auth: AuthStore;
+  readonly node: Pick<Node, 'propose'>;
+  readonly log: Logger;
+  readonly onReset: () => void;
+}
+
+/** The caller holds the directory's lock. Rejects with a RosterError if root cannot have this password. */
+export async function stageRootPassword(dataDir: string, auth: AuthStore, password: string): Promise<void> {
+  const obstacle = findObstacle(auth);
+  if (obstacle !== undefined) {
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot reset the root password: ${obstacle}`);
+  }
+  const passwords = new WorkerPasswords();
+  const hash = await hashPassword(passwords, password).finally(() => passwords.close());
+  await replaceFile(join(dataDir, FILE), Buffer.from(hash).toString());
+  syncFolder(dataDir);
+}
+
+/** Retries until the cluster has committed the staged password, if there is one, or `signal` is aborted. */
+export async function commitRootPassword(parts: ResetParts, signal: AbortSignal): Promise<void> {
+  const { dataDir, auth, node, log } = parts;
+  const path = join(dataDir, FILE);
+  if (!existsSync(path)) return;
+  const password_hash = await readFile(path);
+  const change = { name: ROOT_USER, password_hash, no_password: false };
+  while (!signal.aborted) {
+    const obstacle = isBcryptHash(password_hash) ? findObstacle(auth) : `${path} is damaged`;
+    if (obstacle !== undefined) {
+      log.error(`discarded the root password from roster recover: ${obstacle}`);
+      return discard(dataDir);
+    }
+    const result = await new Promise<object>((resolve) =>
+      node.propose({ auth_user_change_password: change, requester: ITSELF }, resolve),
+    );
+    if (!(result instanceof RosterError)) {
+      log.warn('the root password has been reset by roster recover');
+      parts.onReset();
+      return discard(dataDir);
+    }
+    log.warn({ error: result }, 'cannot reset the root password yet; retrying');
+    await sleep(RETRY_MS, signal);
+  }
+}
+
+/** Durably, because a second reset would undo later password changes. */
+async function discard(dataDir: string): Promise<void> {
+  await rm(join(dataDir, FILE));
+  syncFolder(dataDir);
+}
+
+function findObstacle(auth: AuthStore): string | undefined {
+  const root = auth.user(ROOT_USER);
+  if (root === undefined) return 'this member has no root user';
+  if (root.options?.no_password) return 'root has no password; issue a client certificate with the common name root';
+  return undefined;
+}
