@@ -4,11 +4,15 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
-import { sleep } from '../lib/host/wait.ts';
+import { Backoff, sleep } from '../lib/host/wait.ts';
 import { cancelled, type Endpoint } from './endpoint.ts';
 
 /** The limit of setTimeout. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** No login is attempted for this long after the server had too many. */
+const OVERLOAD_PAUSE_MS_MIN = 200;
+const OVERLOAD_PAUSE_MS_MAX = 10_000;
 
 export interface Credentials {
   /** With `password`: they are exchanged for a token before the first call. */
@@ -29,6 +33,9 @@ export class Login {
   #done: boolean;
   #hasSucceeded = false;
   #underWay: Promise<void> | undefined;
+  /** Shared by all calls of the client, whose own retries would add up. */
+  readonly #backoff = new Backoff(OVERLOAD_PAUSE_MS_MIN, OVERLOAD_PAUSE_MS_MAX);
+  #overload: { readonly error: RosterError; readonly untilMs: number } | undefined;
 
   constructor({ user, password, token }: Credentials) {
     this.#user = user;
@@ -63,6 +70,7 @@ export class Login {
   }
 
   async #logIn(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+    if (this.#overload !== undefined && performance.now() < this.#overload.untilMs) throw this.#overload.error;
     const started = Date.now();
     try {
       const request = { name: this.#user!, password: currentPassword(this.#password) ?? '' };
@@ -70,8 +78,11 @@ export class Login {
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       if (error.status === GrpcStatus.DEADLINE_EXCEEDED) throw slow(endpoint, started, error);
+      if (error.code === 'RequestTooManyRequests')
+        this.#overload = { error, untilMs: performance.now() + this.#backoff.next() };
       if (error.code !== 'AuthNotEnabled') throw error;
     }
+    this.#backoff.reset();
     this.#done = true;
     this.#hasSucceeded = true;
   }

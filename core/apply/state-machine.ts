@@ -3,7 +3,9 @@
  * node's keys, leases, members, users and watches, and records the last applied entry in the same commit as its
  * effects. The result of an entry never depends on a clock.
  */
+
 import { AuthStore } from '../auth/auth-store.ts';
+import { FORMER_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_SINCE } from '../auth/login-tokens.ts';
 import { entryRefusal } from '../auth/needs.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
@@ -484,6 +486,7 @@ export class StateMachine implements Machine {
   #agree(release: string): void {
     this.#applied.release = release;
     this.keepsAuthors = this.everyMemberHas(AUTHORS_SINCE);
+    this.auth.tokens.limits = this.everyMemberHas(TOKEN_LIMITS_SINCE) ? TOKEN_LIMITS : FORMER_TOKEN_LIMITS;
   }
 
   #put(request: PutRequest): PutResponse | RosterError {

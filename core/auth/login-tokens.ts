@@ -9,10 +9,6 @@ import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 import { StoredToken } from '../wire/stored.ts';
 
-/** Limit on the tokens of all users. One more ends the token that was renewed longest ago. */
-export const LOGIN_TOKENS_MAX = 20_000;
-/** Limit on the tokens of one user, so that no user can displace the tokens of others. */
-export const LOGIN_TOKENS_PER_USER_MAX = 2_000;
 /** Length of a token's hash in bytes. */
 export const TOKEN_HASH_BYTES = 32;
 
@@ -23,23 +19,29 @@ export interface LoginToken extends Readonly<StoredToken> {
   readonly hash: ByteString;
 }
 
+/** One more token ends the one that was renewed longest ago. */
 export interface LoginTokensLimits {
-  total: number;
-  perUser: number;
+  readonly total: number;
+  /** So that no user can displace the tokens of others. */
+  readonly perUser: number;
 }
 
-const LIMITS: LoginTokensLimits = { total: LOGIN_TOKENS_MAX, perUser: LOGIN_TOKENS_PER_USER_MAX };
+/** A fleet that shares one user needs a token for each agent and renderer, and twice as many while it restarts. */
+export const TOKEN_LIMITS: LoginTokensLimits = { total: 50_000, perUser: 20_000 };
+export const TOKEN_LIMITS_SINCE = '0.3.0';
+export const FORMER_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
 
 export class LoginTokens {
-  readonly #limits: LoginTokensLimits;
+  /** All members must change them at the same log entry. */
+  limits: LoginTokensLimits;
   #backend: Backend;
   /** Both in the order of renewal, longest ago first. */
   readonly #byHash = new Map<ByteString, LoginToken>();
   readonly #byUser = new Map<string, Map<ByteString, LoginToken>>();
 
-  constructor(backend: Backend, limits: LoginTokensLimits = LIMITS) {
+  constructor(backend: Backend, limits: LoginTokensLimits = FORMER_TOKEN_LIMITS) {
     this.#backend = backend;
-    this.#limits = limits;
+    this.limits = limits;
   }
 
   /**
@@ -62,6 +64,11 @@ export class LoginTokens {
     return this.#byHash.size;
   }
 
+  /** Whether another token for this user would end an earlier one. */
+  isFull(user: string): boolean {
+    return this.size >= this.limits.total || (this.#byUser.get(user)?.size ?? 0) >= this.limits.perUser;
+  }
+
   get(hash: ByteString): LoginToken | undefined {
     return this.#byHash.get(hash);
   }
@@ -77,8 +84,8 @@ export class LoginTokens {
     this.#remove(hash);
     this.#put({ hash, user, index, renewed: index, place: 0 });
     const ofUser = this.#byUser.get(user)!;
-    if (ofUser.size > this.#limits.perUser) this.#removeFirst(ofUser);
-    if (this.#byHash.size > this.#limits.total) this.#removeFirst(this.#byHash);
+    if (ofUser.size > this.limits.perUser) this.#removeFirst(ofUser);
+    if (this.#byHash.size > this.limits.total) this.#removeFirst(this.#byHash);
   }
 
   /** Renews used tokens. Tokens that no longer exist are ignored. */

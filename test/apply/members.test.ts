@@ -313,6 +313,23 @@ describe('hashes', () => {
 });
 
 describe('the agreed release', () => {
+  it('raises the token limit only while every member would', () => {
+    const h = founded(1n);
+    let index = 0;
+    const logIn = (count: number, { tokens } = h.machine.auth) => {
+      for (let i = 0; i < count; i++) tokens.add(`${++index}`.padStart(32), 'agent', index);
+      return [tokens.size, tokens.isFull('agent')];
+    };
+    h.apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });
+    expect(logIn(2_500)).toEqual([2_000, true]);
+    h.apply({ cluster_version: { version: '3.7.0', release: '0.3.0' } });
+    expect(logIn(8_000)).toEqual([10_000, false]);
+    h.commit();
+    expect(h.reopened().machine.auth.tokens.isFull('agent')).toBe(false);
+    h.apply({ downgrade: { version: '0.2.0' } });
+    expect(logIn(1)).toEqual([10_000, true]);
+  });
+
   it('is forgotten when a member has run an older release in between', () => {
     const h = founded(1n);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });

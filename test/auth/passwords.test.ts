@@ -8,7 +8,12 @@ import {
   LOGINS_PER_ADDRESS_MAX,
   LoginGate,
 } from '../../server/api/security/login-gate.ts';
-import { isSame, WorkerPasswords } from '../../server/api/security/passwords.ts';
+import {
+  isSame,
+  PASSWORD_CALLERS_MAX,
+  type PasswordCaller,
+  WorkerPasswords,
+} from '../../server/api/security/passwords.ts';
 import { bytes, text } from '../apply/harness.ts';
 
 let passwords: WorkerPasswords | undefined;
@@ -26,6 +31,59 @@ const compare = (on: WorkerPasswords, password: string, stored?: Uint8Array) =>
   new Promise<boolean | RosterError>((resolve) => {
     on.compare(password, stored, resolve);
   });
+
+describe('concurrent logins', () => {
+  const logIn = (on: WorkerPasswords, user: string, password: string, stored?: Uint8Array, caller?: PasswordCaller) =>
+    new Promise((resolve) => {
+      on.compare(
+        password,
+        stored,
+        (result) => resolve(result instanceof RosterError ? result.code : result),
+        caller,
+        user,
+      );
+    });
+
+  it('share a hash only with the same user and password, whether or not the user exists', async () => {
+    const on = made(4);
+    const stored = (await hash(on, 'right')) as Uint8Array;
+    const attempts = [
+      ['a', 'right', stored],
+      ['a', 'wrong', stored],
+      ['unknown', 'right', undefined],
+    ] as const;
+    const round = () => Promise.all(attempts.map(([user, password, of]) => logIn(on, user, password, of)));
+    const rounds = Array.from({ length: 100 }, round);
+    const [fourth, rejected] = [logIn(on, 'also-unknown', 'right'), round()];
+    expect(await Promise.all(rounds)).toEqual(Array(100).fill([true, false, false]));
+    expect(await fourth).toBe(false);
+    expect(await rejected, 'a full queue reveals nothing').toEqual(Array(3).fill('RequestTooManyRequests'));
+  });
+
+  it('are limited in number, and are not affected when the first one is canceled', async () => {
+    const on = made();
+    const stored = (await hash(on, 'right')) as Uint8Array;
+    let cancel = () => {};
+    const first = logIn(on, 'a', 'right', stored, {
+      onCancel: (listener) => {
+        cancel = listener;
+      },
+    });
+    const others = Array.from({ length: PASSWORD_CALLERS_MAX }, () => logIn(on, 'a', 'right', stored));
+    cancel();
+    expect([await first, await others.pop()]).toEqual(['Other', 'RequestTooManyRequests']);
+    expect(new Set(await Promise.all(others))).toEqual(new Set([true]));
+  });
+
+  it('are rejected at once if the queue would outlast their deadline', async () => {
+    const on = new WorkerPasswords();
+    passwords = on;
+    await hash(on, 'sets the estimate');
+    const within = (remainingMs: number, user: number) =>
+      logIn(on, `${user}`, '', undefined, { remainingMs, onCancel() {} });
+    expect(await Promise.all([1, 1, 1, 600_000].map(within))).toEqual([false, false, 'RequestTooManyRequests', false]);
+  });
+});
 
 describe('passwords', () => {
   it('are hashed in the format of etcd, each with its own salt', async () => {

@@ -16,6 +16,8 @@ export interface CallContext {
   readonly remote: string;
   /** Whether the caller has cancelled, disconnected or exceeded its deadline. */
   readonly cancelled: boolean;
+  /** The time until the caller's deadline. */
+  readonly remainingMs?: number;
   /** The status with which the call was cancelled. */
   readonly cancelStatus?: GrpcStatus;
   /** Calls `listener` once when the call is cancelled or exceeds its deadline, at once if it already has. */

@@ -15,6 +15,11 @@ export abstract class Timed {
   next: Timed | undefined;
   previous: Timed | undefined;
 
+  /** The time until the deadline; infinite without one. */
+  get remainingMs(): number {
+    return this.dueTick < 0 ? Number.POSITIVE_INFINITY : this.dueTick * DEADLINE_TICK_MS - performance.now();
+  }
+
   /** The deadline has passed. */
   abstract expire(): void;
 }

@@ -158,6 +158,7 @@ export function afterReadIndex<Res extends object>(
 ): void {
   const run = (error?: RosterError) => {
     if (error !== undefined) done(error);
+    else if (call.cancelled) done(rosterError('Canceled'));
     // Fast path while auth is disabled; the last branch gives the same result.
     else if (call.admission === undefined && !context.machine.auth.enabled) done(completed(context, read()));
     else permitted(context, call, request, (refusal) => done(refusal ?? completed(context, read())));

@@ -51,7 +51,7 @@ function checkPassword(
     }
     issue(context, name, hash, TOKEN_TRIES_MAX, done);
   };
-  security.passwords.compare(password, hash, compared, call);
+  security.passwords.compare(password, hash, compared, call, name);
 }
 
 /** `hash` is the password hash that was checked. */

@@ -1,18 +1,22 @@
 /**
  * Hashes passwords with bcrypt and compares them with hashes. This runs in a separate thread with a bounded queue,
  * because each hash takes a tenth of a second. Passwords are never stored, logged or part of an error.
+ *
+ * Concurrent logins with the same user and password share one hash, so a fleet with one user logs in by the hundreds.
  */
 import { randomBytes } from 'node:crypto';
 import { encodeBase64 } from 'bcryptjs';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
 import { moduleText } from '../../config/package-files.ts';
-import { JobThreads } from '../threads/job-threads.ts';
+import { JobThreads, type Task } from '../threads/job-threads.ts';
 
 /** bcrypt ignores all further bytes. As in etcd, longer passwords are refused. */
 export const PASSWORD_BYTES_MAX = 72;
 /** Limit on queued hashes: about six seconds of work at the default cost. */
 export const PASSWORD_JOBS_MAX = 64;
+/** Limit on the callers that wait for those hashes. */
+export const PASSWORD_CALLERS_MAX = 1_024;
 
 /**
  * From this cost on, the thread is terminated when its caller has cancelled, because a hash takes long (half a second
@@ -20,12 +24,17 @@ export const PASSWORD_JOBS_MAX = 64;
  */
 const ENDED_FROM_COST = 13;
 
+/** The rest of a caller's time is left for issuing the token, and for errors in the estimate. */
+const DEADLINE_SHARE = 0.75;
+const SMOOTHING = 0.2;
+
 const SALT_BYTES = 16;
 /** Length of `$2a$10$` and 22 characters of salt. */
 const SETTINGS_LENGTH = 29;
 
 /** The caller that waits for a result, such as a CallContext. */
 export interface PasswordCaller {
+  readonly remainingMs?: number;
   onCancel(listener: () => void): void;
 }
 
@@ -37,13 +46,15 @@ export interface Passwords {
   hash(password: string, done: (result: Uint8Array | RosterError) => void, caller?: PasswordCaller): void;
   /**
    * Returns whether `password` matches `hash`. Without a hash, returns false after the same time, so that the time does
-   * not reveal which users exist. Errors: RequestTooManyRequests; CANCELLED as above.
+   * not reveal which users exist. Errors: RequestTooManyRequests; CANCELLED as above. Only calls with the same
+   * `user` share a hash, whether or not it exists.
    */
   compare(
     password: string,
     hash: Uint8Array | undefined,
     done: (result: boolean | RosterError) => void,
     caller?: PasswordCaller,
+    user?: string,
   ): void;
   close(): Promise<void>;
 }
@@ -63,6 +74,15 @@ interface Job {
   readonly password: string;
   /** Cost and salt. */
   readonly settings: string;
+}
+
+type HashDone = (hash: string | RosterError) => void;
+
+interface Pending {
+  readonly callers: Set<HashDone>;
+  /** The work that the hash takes, which doubles with each increment of its cost. */
+  readonly rounds: number;
+  task?: Task<Job, string>;
 }
 
 /** Returns '' for an invalid salt, so that no password matches. */
@@ -87,6 +107,11 @@ export class WorkerPasswords implements Passwords {
     data: () => moduleText('bcryptjs'),
     threadsMax: 1,
   });
+  readonly #pending = new Map<unknown, Pending>();
+  /** A moving average. */
+  #roundMs = 0;
+  /** When the thread began its current hash. */
+  #begunMs = 0;
   #closed = false;
 
   constructor(cost: number = BCRYPT_COST, jobsMax: number = PASSWORD_JOBS_MAX) {
@@ -109,11 +134,17 @@ export class WorkerPasswords implements Passwords {
     hash: Uint8Array | undefined,
     done: (result: boolean | RosterError) => void,
     caller?: PasswordCaller,
+    user?: string,
   ): void {
     const wanted = hash === undefined ? undefined : Buffer.from(hash).toString('latin1');
     const settings = wanted?.slice(0, SETTINGS_LENGTH) ?? freshSettings(this.#cost);
     const told = (found: string | RosterError) => done(found instanceof RosterError ? found : isSame(found, wanted));
-    this.#add({ password, settings }, told, caller);
+    this.#add(
+      { password, settings },
+      told,
+      caller,
+      user === undefined ? undefined : JSON.stringify([user, wanted, password]),
+    );
   }
 
   async close(): Promise<void> {
@@ -121,27 +152,61 @@ export class WorkerPasswords implements Passwords {
     await this.#thread.close(rosterError('Stopped'));
   }
 
-  #add(job: Job, done: (hash: string | RosterError) => void, caller: PasswordCaller | undefined): void {
-    if (this.#closed) {
-      done(rosterError('Stopped'));
+  /** Calls with the same `identity` share a hash. */
+  #add(job: Job, done: HashDone, caller: PasswordCaller | undefined, identity: unknown = job): void {
+    const cost = costOf(job.settings);
+    // Decided regardless of sharing, because a rejection would otherwise reveal that a guess is wrong.
+    if (this.#closed || !this.#hasRoom(2 ** cost, caller?.remainingMs)) {
+      done(rosterError(this.#closed ? 'Stopped' : 'RequestTooManyRequests'));
       return;
     }
-    if (this.#thread.jobs >= this.#jobsMax) {
-      done(rosterError('RequestTooManyRequests'));
-      return;
-    }
-    const task = this.#thread.add(job, (result) => {
-      if (result instanceof Error && !(result instanceof RosterError)) {
-        done(
-          otherError(GrpcStatus.INTERNAL, `the password hashing thread failed: ${result.message}`, { cause: result }),
-        );
-      } else done(result);
+    const pending: Pending = this.#pending.get(identity) ?? { callers: new Set(), rounds: 2 ** cost };
+    if (this.#pending.size === 0) this.#begunMs = performance.now();
+    this.#pending.set(identity, pending);
+    pending.callers.add(done);
+    pending.task ??= this.#thread.add(job, (result) => {
+      this.#pending.delete(identity);
+      this.#finish(pending, result);
     });
+    const { task, callers } = pending;
     caller?.onCancel(() => {
-      if (this.#thread.cancel(task, costOf(job.settings) >= ENDED_FROM_COST)) {
-        done(otherError(GrpcStatus.CANCELLED, 'the client canceled the request'));
+      if (!callers.has(done)) return;
+      if (callers.size === 1) {
+        if (!this.#thread.cancel(task, cost >= ENDED_FROM_COST)) return;
+        this.#pending.delete(identity);
       }
+      callers.delete(done);
+      done(otherError(GrpcStatus.CANCELLED, 'the client canceled the request'));
     });
+  }
+
+  /** A queue that is longer than its callers' deadline would only work for callers that are about to give up. */
+  #hasRoom(ownRounds: number, remainingMs = Number.POSITIVE_INFINITY): boolean {
+    let [rounds, callers] = [ownRounds, 0];
+    for (const pending of this.#pending.values()) {
+      rounds += pending.rounds;
+      callers += pending.callers.size;
+    }
+    const isInTime = this.#pending.size <= 1 || rounds * this.#roundMs <= remainingMs * DEADLINE_SHARE;
+    return isInTime && this.#pending.size < this.#jobsMax && callers < PASSWORD_CALLERS_MAX;
+  }
+
+  #finish({ callers, rounds }: Pending, result: string | Error): void {
+    const nowMs = performance.now();
+    // The time of a cheaper hash is mostly overhead.
+    if (rounds >= 2 ** BCRYPT_COST) {
+      const roundMs = (nowMs - this.#begunMs) / rounds;
+      this.#roundMs += (roundMs - this.#roundMs) * SMOOTHING;
+    }
+    this.#begunMs = nowMs;
+    const outcome =
+      result instanceof Error && !(result instanceof RosterError)
+        ? otherError(GrpcStatus.INTERNAL, `the password hashing thread failed: ${result.message}`, { cause: result })
+        : result;
+    for (const done of callers) {
+      callers.delete(done);
+      done(outcome);
+    }
   }
 }
 

@@ -9,10 +9,10 @@ import type { JwtOptions } from './jwt-tokens.ts';
 import { JwtTokens } from './jwt-tokens.ts';
 import { LoginGate } from './login-gate.ts';
 import { type Passwords, WorkerPasswords } from './passwords.ts';
-import { SIMPLE_TOKEN_TTL_SECONDS, SimpleTokens } from './simple-tokens.ts';
+import { SIMPLE_TOKEN_TTL_SECONDS, SimpleTokens, type SimpleTokensOptions } from './simple-tokens.ts';
 import type { Tokens } from './tokens.ts';
 
-export interface SecurityOptions {
+export interface SecurityOptions extends Pick<SimpleTokensOptions, 'onTokenLimit'> {
   readonly node: Pick<Node, 'propose' | 'linearizableRead' | 'status'>;
   readonly machine: Pick<StateMachine, 'auth' | 'appliedIndex'>;
   /** See --auth-token; default: simple tokens. */
@@ -39,10 +39,12 @@ export class Security {
   readonly #listeners = new Set<() => void>();
 
   constructor(options: SecurityOptions) {
-    const { node, machine, authToken = 'simple', clock = monotonic } = options;
+    const { node, machine, authToken = 'simple', clock = monotonic, onTokenLimit } = options;
     const ttlSeconds = options.tokenTtlSeconds ?? SIMPLE_TOKEN_TTL_SECONDS;
     this.tokens =
-      authToken === 'simple' ? new SimpleTokens({ node, machine, ttlSeconds, clock }) : new JwtTokens(authToken);
+      authToken === 'simple'
+        ? new SimpleTokens({ node, machine, ttlSeconds, clock, onTokenLimit })
+        : new JwtTokens(authToken);
     this.passwords = options.passwords ?? new WorkerPasswords(options.bcryptCost ?? BCRYPT_COST);
     this.gate = new LoginGate(clock);
     this.onLoginFailed = options.onLoginFailed ?? (() => {});

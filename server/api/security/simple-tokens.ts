@@ -22,6 +22,8 @@ const REPORT_PART = 1 / 4;
 /** The leader removes a token this many TTLs after the last report. By then, no member accepts it any more. */
 const END_PART = 3 / 2;
 
+const LIMIT_REPORT_MS = 60_000;
+
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
 const SECRET_LETTERS = 16;
 const TOKEN = /^([A-Za-z]{16})\.([1-9][0-9]{0,15})$/;
@@ -30,6 +32,8 @@ export interface SimpleTokensOptions {
   readonly node: Pick<Node, 'propose' | 'linearizableRead' | 'status'>;
   readonly machine: Pick<StateMachine, 'auth' | 'appliedIndex'>;
   readonly ttlSeconds: number;
+  /** Called at most once a minute, when a login is about to end an earlier token. */
+  readonly onTokenLimit?: ((user: string) => void) | undefined;
   /** Monotonic. */
   readonly clock: { nowMs(): number };
 }
@@ -50,6 +54,7 @@ export class SimpleTokens implements Tokens {
   readonly #seen = new Map<ByteString, Seen>();
   #timer: NodeJS.Timeout | undefined;
   #ending = false;
+  #limitReportedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options;
@@ -74,6 +79,11 @@ export class SimpleTokens implements Tokens {
   }
 
   issue(user: string, revision: number, done: (token: string | RosterError) => void): void {
+    const { machine, clock, onTokenLimit } = this.#options;
+    if (machine.auth.tokens.isFull(user) && clock.nowMs() - this.#limitReportedMs >= LIMIT_REPORT_MS) {
+      this.#limitReportedMs = clock.nowMs();
+      onTokenLimit?.(user);
+    }
     let secret = '';
     for (let i = 0; i < SECRET_LETTERS; i++) secret += LETTERS[randomInt(LETTERS.length)]!;
     const auth_login = { user, token_hash: hashOf(secret), auth_revision: revision };

@@ -79,7 +79,7 @@ export class CredentialCheck {
       this.#remember(digest, hash);
       done();
     };
-    security.passwords.compare(password, hash, compared, call);
+    security.passwords.compare(password, hash, compared, call, user);
   }
 
   #remember(digest: string, hash: Uint8Array): void {

@@ -119,6 +119,8 @@ export class Server implements RunningServer {
       authToken,
       tokenTtlSeconds: flags['auth-token-ttl'],
       bcryptCost: flags['bcrypt-cost'],
+      onTokenLimit: (user) =>
+        log.warn({ user }, 'token limit reached, so each login evicts a token; use more users or client certificates'),
       onLoginFailed: (user, remote) => {
         log.warn({ user, remote }, 'authentication failed');
         options.audit?.add({ user, remote, error: 'the login failed' });
