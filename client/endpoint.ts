@@ -5,7 +5,6 @@
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import type { Callable } from '../core/rpc/rpc.ts';
 import { decode, encode } from '../core/wire/binary.ts';
-import { checkPem } from '../lib/host/pem.ts';
 import { onAbort } from '../lib/host/wait.ts';
 import { type Address, parseEndpoint, socketAddress } from './address.ts';
 import { whyNotConnected } from './connection-probe.ts';
@@ -13,7 +12,7 @@ import { Channel, type Request } from './grpc/channel.ts';
 import { GrpcError } from './grpc/grpc-error.ts';
 import { MessageStream } from './grpc/message-stream.ts';
 import type { ResponseBudget } from './grpc/response-budget.ts';
-import { connectionOptions, type TlsOptions } from './tls.ts';
+import { connectionOptions, loadSecureContext, type TlsOptions } from './tls.ts';
 
 export type Duplex<Req, Res> = MessageStream<Req, Res>;
 
@@ -79,7 +78,7 @@ export class Endpoint {
     this.#tls = tls ?? {};
     this.#token = token;
     const { host, target, secure, path } = this.#address;
-    if (secure) checkPem(this.#tls);
+    if (secure) loadSecureContext(this.#tls);
     const { keepaliveTimeMs, keepaliveTimeoutMs, sendBytesMax, receiveBytesMax, responseBudget } = connection;
     this.#channel = new Channel({
       address: socketAddress(this.#address),

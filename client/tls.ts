@@ -2,8 +2,10 @@
  * TLS connections to an endpoint, and which certificate the server must have: one signed by the given authorities or
  * those of the system, unless verification is turned off.
  */
+
 import { isIP } from 'node:net';
-import { type ConnectionOptions, checkServerIdentity } from 'node:tls';
+import { type ConnectionOptions, checkServerIdentity, createSecureContext, type SecureContext } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import { checkPem, type Pem, pemOptions } from '../lib/host/pem.ts';
 
 export interface TlsOptions extends Pem {
@@ -13,12 +15,28 @@ export interface TlsOptions extends Pem {
 
 type Verification = Pick<ConnectionOptions, 'rejectUnauthorized' | 'checkServerIdentity'>;
 
+const contexts = new WeakMap<TlsOptions, { readonly pem: Pem; readonly context: SecureContext }>();
+
+/**
+ * Throws if the certificates are invalid. They are parsed only when they have changed, because that would otherwise be
+ * most of the cost of each attempt to reconnect.
+ */
+export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): SecureContext {
+  const known = contexts.get(tls);
+  if (known !== undefined && isDeepStrictEqual(known.pem, pem)) return known.context;
+  checkPem(pem);
+  const context = createSecureContext(pem);
+  contexts.set(tls, { pem, context });
+  return context;
+}
+
 /** The options of node:tls for a new connection to `host`. An IPv6 address includes its brackets. */
 export function connectionOptions(host: string, tls: TlsOptions): ConnectionOptions {
   const pem = pemOptions(tls);
-  checkPem(pem);
   return {
+    // An HTTPS agent tells its connections apart by these.
     ...pem,
+    secureContext: loadSecureContext(tls, pem),
     ...verification(host, tls),
     // RFC 6066 allows no address as a server name.
     ...(addressOf(host) === undefined && { servername: host }),
