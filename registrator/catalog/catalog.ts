@@ -2,6 +2,7 @@
  * The instances of all nodes, mirrored from the store, and those that are held. While the store is unavailable, the
  * catalog is stale and stays as it was.
  */
+
 import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
 import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
@@ -18,6 +19,7 @@ import type { InstanceFilter, InstanceList } from '../../model/holds/instance-li
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { addressHex } from '../dns/address-hex.ts';
 import { dnsLabel, type Layout } from '../write/layouts.ts';
+import type { ServiceLookup } from './service-lookup.ts';
 import { SetIndex } from './set-index.ts';
 
 export type Listed = CatalogInstance;
@@ -33,9 +35,18 @@ const LISTED_CHECK_MS = 60_000;
 /** The saved catalog can be old, so the store gets this long to answer first. */
 const SAVED_DELAY_MS = 500;
 
-export class Catalog {
+export interface CatalogOptions {
+  readonly hold?: HoldOptions;
+  /** Follow one service, and report to a tracker that the caller closes. */
+  readonly only?: { readonly service: string; readonly tracker: FreshnessTracker };
+}
+
+export const findRequiredRoot = (roots: readonly CatalogRoot[]): string =>
+  roots.find(({ isImplicit }) => !isImplicit)!.root;
+
+export class Catalog implements ServiceLookup {
   readonly #client: CatalogStore;
-  /** The prefix whose read permission a caller needs. */
+  readonly #service: string | undefined;
   readonly root: string;
   readonly #roots: readonly CatalogRoot[];
   readonly #log: Logger;
@@ -55,6 +66,7 @@ export class Catalog {
   #revision = 0;
   #isListed = false;
   readonly #listeners: CatalogListener[] = [];
+  readonly #subscribers = new SetIndex<() => void>();
   readonly #waiting = new Set<() => void>();
 
   /** The roots belong to `address` or `json` layouts, whose instances are merged. */
@@ -62,13 +74,14 @@ export class Catalog {
     client: CatalogStore,
     roots: string | readonly CatalogRoot[],
     log: Logger,
-    { hold = {} }: { hold?: HoldOptions } = {},
+    { hold = {}, only }: CatalogOptions = {},
   ) {
     this.#client = client;
     this.#roots = typeof roots === 'string' ? [{ root: roots }] : roots;
-    this.root = this.#roots.find(({ isImplicit }) => !isImplicit)!.root;
+    this.root = findRequiredRoot(this.#roots);
+    this.#service = only?.service;
     this.#log = log;
-    this.tracker = trackFreshness('catalog', log);
+    this.tracker = only?.tracker ?? trackFreshness('catalog', log);
     this.#reader = new CatalogReader(hold, {
       client,
       tracker: this.tracker,
@@ -88,9 +101,25 @@ export class Catalog {
     return this.#reader.holds;
   }
 
-  /** The revision of the store that the copy shows; 0 before the first list. */
+  get isPartial(): boolean {
+    return this.#service !== undefined;
+  }
+
+  get isEmpty(): boolean {
+    return this.#reader.state.lists(this.#service).length === 0;
+  }
+
   get revision(): number {
     return this.#revision;
+  }
+
+  knows(): boolean {
+    return this.#revision > 0;
+  }
+
+  subscribe(name: string, listener: () => void): () => void {
+    this.#subscribers.add(name, listener);
+    return () => this.#subscribers.delete(name, listener);
   }
 
   /** Calls `listener` for each change after the first list. */
@@ -141,7 +170,7 @@ export class Catalog {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    this.tracker.close();
+    if (!this.isPartial) this.tracker.close();
     for (const end of this.#waiting) end();
     await Promise.all([this.#reader.close(), this.#running]);
   }
@@ -151,7 +180,6 @@ export class Catalog {
     return this.#reader.state.lists().flatMap((list) => list.select(filter));
   }
 
-  /** Returns the services with this name, which is compared as DNS does. */
   named(name: string, filter?: InstanceFilter): Listed[] {
     return this.#listsNamed(name).flatMap((list) => list.select(filter));
   }
@@ -165,12 +193,10 @@ export class Catalog {
     return this.#reader.state.findList({ prefix: this.root, name })?.select(filter) ?? [];
   }
 
-  /** Returns the usable instances of a service, with the guard for those that have no marker. */
   guarded(name: string, filter: InstanceFilter): Listed[] {
     return this.#reader.state.lists(name).flatMap((list) => list.guarded(filter));
   }
 
-  /** Returns the services at this address, which is given as {@link addressHex}. */
   at(hex: string): Iterable<Listed> {
     return this.#byAddress.get(hex);
   }
@@ -200,6 +226,8 @@ export class Catalog {
   }
 
   async #follow({ root, isImplicit }: CatalogRoot): Promise<void> {
+    const prefix = this.#service === undefined ? root : `${root}${this.#service}/`;
+    const range = prefixRange(prefix);
     const onDenied = (): number => {
       this.#reader.deleteAll(root);
       this.#noteRevision(root, 0);
@@ -208,14 +236,15 @@ export class Catalog {
     const options: TailOptions = {
       signal: this.#stop.signal,
       tracker: this.tracker,
-      source: root,
+      source: range,
       ...(isImplicit && { onDenied }),
     };
-    for await (const update of mirror(this.#client, prefixRange(root), options)) {
-      if (update.kind !== 'progress') this.#reader.apply(root, root, update, this.#skipped);
+    for await (const update of mirror(this.#client, range, options)) {
+      if (update.kind !== 'progress') this.#reader.apply(root, prefix, update, this.#skipped);
       const known = update.kind === 'progress' ? (this.#revisions.get(root) ?? 0) : 0;
       this.#noteRevision(root, Math.max(update.revision, known));
     }
+    this.tracker.forget(range);
   }
 
   #noteRevision(root: string, revision: number): void {
@@ -242,6 +271,8 @@ export class Catalog {
       if (before !== undefined) this.#byAddress.delete(addressHex(before.ip), before);
       if (after !== undefined) this.#byAddress.add(addressHex(after.ip), after);
     }
+    const changed = this.#isListed ? settled.lists.map(({ name }) => name) : this.#subscribers.keys();
+    if (this.knows()) for (const name of changed) for (const listener of this.#subscribers.get(name)) listener();
     if (!this.#isListed || settled.lists.length === 0) return;
     for (const listener of this.#listeners) listener(settled, this.#revision);
   }

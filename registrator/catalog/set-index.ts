@@ -8,6 +8,10 @@ export class SetIndex<T> {
     return this.#sets.get(key) ?? NONE;
   }
 
+  keys(): Iterable<string> {
+    return this.#sets.keys();
+  }
+
   add(key: string, item: T): void {
     this.#sets.set(key, (this.#sets.get(key) ?? new Set<T>()).add(item));
   }

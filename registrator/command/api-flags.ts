@@ -1,5 +1,5 @@
 /** Flags for the API over which programs register services, and for the ways to find services: DNS and xDS. */
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../lib/http/address.ts';
 import { findMetaFault } from '../../model/fleet/node-details.ts';
@@ -21,6 +21,7 @@ export interface ApiFlags extends TlsFlags {
   dnsListen?: TcpAddress;
   dnsDomain: string;
   xdsListen?: TcpAddress;
+  catalog?: 'full' | 'on-demand';
   maxHold?: number;
   holdProbes?: boolean;
 }
@@ -63,6 +64,14 @@ export function addApiFlags(command: Command): Command {
     .optionsGroup('DNS:')
     .option('--dns-listen <address>', 'serve DNS for the service catalog on this port or host:port', listenAddress)
     .option('--dns-domain <domain>', 'DNS domain, as in NAME.service.<domain>', domainName, 'roster')
+    .addOption(
+      new Option(
+        '--catalog <scope>',
+        'which services DNS and xDS watch: all of them, or only those that clients ask for',
+      )
+        .choices(['full', 'on-demand'])
+        .default('full'),
+    )
     .optionsGroup('gRPC:')
     .option(
       '--xds-listen <address>',

@@ -16,6 +16,8 @@ import { serveApi } from '../api/serve.ts';
 import { CATALOG_FILE } from '../api/state-folder.ts';
 import { Catalog, type CatalogStore } from '../catalog/catalog.ts';
 import { NodeDirectory } from '../catalog/nodes.ts';
+import { OnDemandCatalog } from '../catalog/on-demand.ts';
+import type { ServiceLookup } from '../catalog/service-lookup.ts';
 import { Callers } from '../consul/access/callers.ts';
 import { guardRoutes } from '../consul/access/guard.ts';
 import { localChecks } from '../consul/agent/local-checks.ts';
@@ -49,6 +51,7 @@ export interface ServerFlags extends TlsFlags {
   datacenter?: string;
   xdsListen?: TcpAddress;
   stateDir?: string;
+  catalog?: 'full' | 'on-demand';
   maxHold?: number;
   holdProbes?: boolean;
   consulKv?: string;
@@ -91,10 +94,16 @@ export async function openServers(
   const callers = new Callers(store, { connect: parts.connect, requireToken: flags.apiRequireToken ?? false });
   const kv = makeKv(flags, options, parts, waits, callers);
   const open: OpenServer[] = [];
-  const catalog = makeCatalog(flags, options, store, log);
+  const { catalog, onDemand } = makeCatalogs(flags, options, store, log);
   const nodes = catalog && new NodeDirectory(catalog, { client: store, local: agent.node, log });
   const close = async (): Promise<void> => {
-    await Promise.all([...open.map((server) => server.close()), catalog?.close(), nodes?.close(), kv?.close()]);
+    await Promise.all([
+      ...open.map((server) => server.close()),
+      catalog?.close(),
+      onDemand?.close(),
+      nodes?.close(),
+      kv?.close(),
+    ]);
     callers.close();
   };
   const add = async (flag: string, opening: Promise<OpenServer>): Promise<void> => {
@@ -110,9 +119,11 @@ export async function openServers(
   const readers = (): Readers => ({
     overrides: parts.overrides?.freshness,
     catalog: catalog?.freshness,
+    services: onDemand?.freshness,
     ...kv?.readers(),
   });
-  const holds = () => catalog?.holds ?? [];
+  // Once the API has started the full catalog, that has the same services too.
+  const holds = () => (catalog?.knows() ? catalog : onDemand)?.holds ?? [];
   parts.reporter?.addSources({ readers, holds });
   if (parts.reporter !== undefined) agent.node.reportTo(parts.reporter);
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
@@ -141,7 +152,8 @@ export async function openServers(
     const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader, listMembers, datacenter };
     for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
   }
-  const copied = async (flag: string): Promise<Catalog> => {
+  const copied = async (flag: string): Promise<ServiceLookup> => {
+    if (onDemand !== undefined) return onDemand;
     if (catalog !== undefined) {
       catalog.start();
       return catalog;
@@ -152,7 +164,7 @@ export async function openServers(
   };
   if (dnsListen !== undefined) {
     const services = await copied('--dns-listen');
-    nodes?.start();
+    if (onDemand === undefined) nodes?.start();
     const zone = new Zone({
       domain: dnsDomain,
       catalog: services,
@@ -197,16 +209,19 @@ function makeKv(
   return openKv(store, { prefix, node, anyoneWrites, callers, log, waits, ...(api && { checks: localChecks(api) }) });
 }
 
-/** The catalog merges the first `json` layout and the first `address` layout. */
-function makeCatalog(
-  { stateDir, maxHold: maxMs, holdProbes = true }: ServerFlags,
+/** A catalog merges the first `json` layout and the first `address` layout. */
+function makeCatalogs(
+  { catalog: scope, stateDir, maxHold: maxMs, holdProbes = true }: ServerFlags,
   { layouts = [], allowLinkLocalChecks }: AgentOptions,
   store: CatalogStore | undefined,
   log: Logger,
-): Catalog | undefined {
+): { catalog?: Catalog; onDemand?: OnDemandCatalog } {
   const roots = ['json', 'address'].flatMap((kind) => layouts.find((layout) => layout.kind === kind) ?? []);
-  if (roots.length === 0 || store === undefined) return undefined;
+  if (roots.length === 0 || store === undefined) return {};
   const probe = holdProbes && (allowLinkLocalChecks ? probeAnyAddress : undefined);
   const storage = stateDir === undefined ? undefined : catalogFile(join(stateDir, CATALOG_FILE));
-  return new Catalog(store, roots, log, { hold: { maxMs, probe, storage } });
+  const catalog = new Catalog(store, roots, log, { hold: { maxMs, probe, storage } });
+  if (scope !== 'on-demand') return { catalog };
+  const directory = stateDir === undefined ? undefined : join(stateDir, 'catalog.d');
+  return { catalog, onDemand: new OnDemandCatalog(store, roots, log, { hold: { maxMs, probe }, directory }) };
 }

@@ -67,7 +67,7 @@ export async function serveDns(
   }
 }
 
-/** Only the first query for a service can wait, which bounds the number of waiting queries. */
+/** The catalog limits the number of waiting queries. */
 function whenPrepared(query: Query | Buffer, zone: Zone, respond: () => void): void {
   const pending = Buffer.isBuffer(query) ? undefined : zone.prepare(query.question.name);
   if (pending === undefined) respond();

@@ -3,9 +3,9 @@ import { isIP } from 'node:net';
 import type { Question } from 'dns-packet';
 import { isHostname } from '../../model/services/consul-details.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import type { Catalog } from '../catalog/catalog.ts';
 import type { CatalogNode } from '../catalog/node.ts';
 import type { NodeDirectory } from '../catalog/nodes.ts';
+import type { ServiceLookup } from '../catalog/service-lookup.ts';
 import { SERVER_SERVICE } from '../consul/catalog/entries.ts';
 import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
 import { reverseHex } from './address-hex.ts';
@@ -28,7 +28,7 @@ type Lookup = (type: string) => Records;
 export interface ZoneOptions {
   /** With or without a final dot. */
   readonly domain: string;
-  readonly catalog: Catalog;
+  readonly catalog: ServiceLookup;
   readonly nodes?: NodeDirectory | undefined;
   readonly datacenter?: string;
   /** Returns the address of this name server, if it is known. */
@@ -45,7 +45,7 @@ const MINIMAL = { answers: [encodeRecord({ type: 'HINFO', data: { cpu: 'RFC8482'
 export class Zone {
   readonly #domain: string;
   readonly #datacenter: string;
-  readonly #catalog: Catalog;
+  readonly #catalog: ServiceLookup;
   readonly #nodes: NodeDirectory | undefined;
   readonly #nodeIndex: NodeIndex;
   readonly #ownAddress: ZoneOptions['ownAddress'];
@@ -61,7 +61,7 @@ export class Zone {
     this.#records = new RecordCache(this.#domain);
   }
 
-  /** Returns a promise if the answer for this name should wait, because held instances have not been probed yet. */
+  /** Returns a promise if the answer for this name should wait, because the service has not been listed or probed yet. */
   prepare(name: string): Promise<void> | undefined {
     const parsed = this.#parse(name);
     return parsed?.kind === 'service' ? this.#catalog.demand(parsed.name) : undefined;
@@ -72,9 +72,13 @@ export class Zone {
     if (kind !== 'IN' || type === 'AXFR' || type === 'IXFR') return REFUSED;
     const parsed = this.#parse(name);
     if (parsed === undefined) return this.#reverse(name.toLowerCase(), type);
-    if (this.#catalog.revision === 0) return SERVFAIL;
+    const { isPartial, revision } = this.#catalog;
+    if (isPartial && (parsed.kind === 'node' || namesServers(parsed))) return REFUSED;
+    if (parsed.kind === 'service' ? !this.#catalog.knows(parsed.name) : revision === 0 && !isPartial) return SERVFAIL;
     const lookup = this.#find(parsed);
     if (lookup === undefined) {
+      // The address may belong to a service that is not watched.
+      if (isPartial && parsed.kind === 'addr') return REFUSED;
       if (this.#nodes?.isReady === false && (parsed.kind === 'node' || namesServers(parsed))) return SERVFAIL;
       return { rcode: 'NXDOMAIN', answers: [], authorities: [this.#soa(this.#domain)] };
     }
@@ -154,7 +158,7 @@ export class Zone {
   #reverse(name: string, type: string): Reply {
     const hex = reverseHex(name);
     if (hex === undefined) return REFUSED;
-    if (this.#catalog.revision === 0) return SERVFAIL;
+    if (this.#catalog.revision === 0 && !this.#catalog.isPartial) return SERVFAIL;
     const names = this.#namesAt(hex);
     if (names.length === 0) return REFUSED;
     if (type !== 'PTR') return { rcode: 'NOERROR', answers: [], authorities: [this.#soa(name)] };

@@ -1,10 +1,10 @@
 /**
- * The endpoints of the services that clients ask for, encoded. They follow the copy of all services, and stay as they were
- * while the store is away.
+ * The endpoints of the services that clients ask for, encoded. They follow the catalog, and stay as they were while the
+ * store is unreachable.
  */
 
 import type { Instance } from '../../model/services/instance.ts';
-import type { Catalog } from '../catalog/catalog.ts';
+import type { ServiceLookup } from '../catalog/service-lookup.ts';
 import { localities } from './localities.ts';
 import type { Any } from './messages.ts';
 import { endpoints } from './resources.ts';
@@ -14,6 +14,7 @@ export type AssignmentListener = (name: string) => void;
 
 interface Assignment {
   readonly listeners: Set<AssignmentListener>;
+  readonly unsubscribe: () => void;
   usable: readonly Instance[];
   zones: ReadonlySet<string>;
   /** By the zone of the client. Clients in a zone without instances share the one of the zone ''. */
@@ -21,18 +22,12 @@ interface Assignment {
 }
 
 export class Assignments {
-  readonly #catalog: Catalog;
+  readonly #catalog: ServiceLookup;
   readonly #byName = new Map<string, Assignment>();
   readonly #changed = new Set<string>();
 
-  constructor(catalog: Catalog) {
+  constructor(catalog: ServiceLookup) {
     this.#catalog = catalog;
-    catalog.onChange(({ lists }) => {
-      for (const { name } of lists) this.#note(name);
-    });
-    void catalog.listed().then(() => {
-      for (const name of this.#byName.keys()) this.#note(name);
-    });
   }
 
   /** Where the store has the services. */
@@ -43,9 +38,10 @@ export class Assignments {
   subscribe(name: string, listener: AssignmentListener): void {
     let assignment = this.#byName.get(name);
     if (assignment === undefined) {
-      assignment = { listeners: new Set(), usable: [], zones: new Set(), encoded: new Map() };
+      const unsubscribe = this.#catalog.subscribe(name, () => this.#note(name));
+      assignment = { listeners: new Set(), unsubscribe, usable: [], zones: new Set(), encoded: new Map() };
       this.#byName.set(name, assignment);
-      if (this.#catalog.revision > 0) this.#update(name, assignment);
+      this.#update(name, assignment);
     }
     assignment.listeners.add(listener);
   }
@@ -53,7 +49,9 @@ export class Assignments {
   unsubscribe(name: string, listener: AssignmentListener): void {
     const assignment = this.#byName.get(name);
     assignment?.listeners.delete(listener);
-    if (assignment?.listeners.size === 0) this.#byName.delete(name);
+    if (assignment?.listeners.size !== 0) return;
+    assignment.unsubscribe();
+    this.#byName.delete(name);
   }
 
   /**
@@ -77,12 +75,12 @@ export class Assignments {
   }
 
   close(): void {
+    for (const { unsubscribe } of this.#byName.values()) unsubscribe();
     this.#byName.clear();
   }
 
   /** Changes that arrive together are handled together. */
   #note(name: string): void {
-    if (!this.#byName.has(name)) return;
     if (this.#changed.size === 0) setImmediate(() => this.#updateChanged());
     this.#changed.add(name);
   }
@@ -100,6 +98,7 @@ export class Assignments {
 
   /** Returns whether anything has changed for clients. */
   #update(name: string, assignment: Assignment): boolean {
+    if (!this.#catalog.knows(name)) return false;
     const { encoded } = assignment;
     // gRPC clients connect before they send a request, so the answer does not wait for the probes.
     void this.#catalog.demand(name);

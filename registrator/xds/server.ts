@@ -13,7 +13,7 @@ import { Http2Connection, type Http2Options } from '../../lib/grpc/http2/connect
 import { grpcHandler } from '../../lib/grpc/server/server.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from '../../lib/http/certificate.ts';
-import type { Catalog } from '../catalog/catalog.ts';
+import type { ServiceLookup } from '../catalog/service-lookup.ts';
 import { Assignments } from './assignments.ts';
 import { ClientStream } from './client-stream.ts';
 import { DiscoveryRequest, DiscoveryResponse } from './messages.ts';
@@ -37,7 +37,7 @@ const RPC = rpc(
 );
 
 export interface XdsOptions {
-  readonly catalog: Catalog;
+  readonly catalog: ServiceLookup;
   readonly log: Logger;
   /** Serve over TLS, with this certificate. */
   readonly tls?: TlsFiles | undefined;
