@@ -168,6 +168,15 @@ export class Client extends KeyCalls {
     return this.#leases.keep(granted.ID, granted.TTL, sentAt, options);
   }
 
+  /** Like {@link keepLease}, for a lease that another process has stopped renewing. Undefined if it has expired. */
+  async resumeLease(id: bigint, options?: KeepLeaseOptions): Promise<KeptLease | undefined> {
+    this.#leases.refuseWhenFull();
+    const sentAt = this.#leases.nowMs();
+    const { TTL } = await this.leaseKeepAliveOnce(id, options);
+    this.#refuseWhenClosed();
+    return TTL > 0 ? this.#leases.keep(id, TTL, sentAt, options) : undefined;
+  }
+
   /** Grants a lease that the caller must renew. With `id` 0, the server chooses an id. */
   leaseGrant(ttlSeconds: number, options?: DelegatedCall & { id?: bigint }): Promise<LeaseGrantResponse> {
     return this.#grant(ttlSeconds, options);

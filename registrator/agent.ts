@@ -3,7 +3,6 @@
  * flags, processes and signals.
  */
 
-import type { CallOptions } from '../client/api.ts';
 import type { MarkerClient } from '../client/holds/marker-writer.ts';
 import type { NodeReporter } from '../client/presence/node-reporter.ts';
 import { engineAddress } from '../lib/host/docker/engine.ts';
@@ -37,11 +36,12 @@ import { Reports } from './reports.ts';
 import type { Service, ServiceChange } from './service.ts';
 import type { Sink, Source, SourceContext } from './source.ts';
 import { AgentMemory } from './state/agent-memory.ts';
+import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
 import { StateFile } from './state/state-file.ts';
 import { entriesOf, faultReporter } from './write/entries.ts';
 import { EtcdRegistry, type StoreClient } from './write/etcd-registry.ts';
 import { type Layout, parseLayout } from './write/layouts.ts';
-import { Reconciler, type WriteStatus } from './write/reconcile.ts';
+import { Reconciler, type RemoteInput, type WriteStatus } from './write/reconcile.ts';
 import type { Registry } from './write/registry.ts';
 
 export const AGENT_DEFAULTS = {
@@ -112,7 +112,7 @@ export interface AgentOptions {
   filesFormat?: Dialect | undefined;
   /** What the API registers with. */
   api?: ApiSources | undefined;
-  /** Directory in which check state and maintenance are saved for the next agent process. */
+  /** Directory in which check state, maintenance and leases are saved for the next agent process. */
   stateDir?: string | undefined;
   /** Allow health checks of link-local and cloud metadata addresses. */
   allowLinkLocalChecks?: boolean;
@@ -122,14 +122,14 @@ export interface AgentOptions {
    * Remove keys without a lease that gliderlabs/registrator wrote for this host name; default: true if `docker` is set.
    */
   sweepUnleased?: boolean;
+  /** Look for those keys in the whole store, however large it is. */
+  scansAll?: boolean | undefined;
   /** Identifies the hold markers of this agent across restarts; default: `hostname`. */
   markerWriter?: string;
   /** The services are meant to expire, so they get no hold markers. */
   isTransient?: boolean;
   /** Called when a service went up, moved or went down, after the store has acknowledged the change. */
   onChange?: (change: ServiceChange) => void;
-  /** Whether {@link RunningAgent.override} will be called. The first write waits for that, too. */
-  overridden?: boolean;
   /**
    * Limit on the milliseconds for which the first write waits for the sources and the first results of the checks, so
    * that clients see all services of a returning host at once; at most a third of the TTL.
@@ -157,8 +157,8 @@ export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionError
   maintain(service: string, on: boolean, reason?: string): boolean;
   /** Applies the decisions of operators, by `<name>/<id>`. They replace the earlier ones. */
   override(overrides: ReadonlyMap<string, Override>): void;
-  /** After an outage, the agent calls `refresh` to get the current overrides before it registers anything. */
-  refreshOverridesWith(refresh: (options: CallOptions) => Promise<void>): void;
+  /** From now on, an instance is registered only after `source` has read its override. */
+  followOverrides(source: RemoteInput): void;
   /** Resolves with true when the store holds the current services, or with false after `timeoutMs`. */
   flush(timeoutMs: number): Promise<boolean>;
   /**
@@ -191,7 +191,9 @@ export async function startAgent(
   const withRecords = 'registry' in parts ? parts.records : true;
   const markerClient = 'registry' in parts ? parts.markers : parts.client;
   let known = false;
-  let refreshOverrides: ((options: CallOptions) => Promise<void>) | undefined;
+  const { stateDir } = options;
+  const inheritedLeases = stateDir === undefined ? [] : await inheritLeases(stateDir);
+  let overrideSource: RemoteInput | undefined;
   let onChange = (): void => {};
   const registry = 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client);
   const gathered = gatherServices(options, log, () => onChange(), createUsableFinder(registry, layouts));
@@ -205,12 +207,14 @@ export async function startAgent(
       verifyMs: options.verifyMs ?? AGENT_DEFAULTS.verifyMs,
       callTimeoutMs,
       sweepUnleased: options.sweepUnleased ?? options.docker !== undefined,
+      scansAll: options.scansAll,
+      inheritedLeases,
     },
     {
       registry,
       log,
       desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
-      catchUp: (call) => refreshOverrides?.(call),
+      remoteInput: () => overrideSource,
       complete: () => known && state.complete,
       onChange: options.onChange,
       records: withRecords ? new Reports(options.hostname, () => state.services().values(), log) : undefined,
@@ -231,13 +235,10 @@ export async function startAgent(
     node.setChecks(state.hostChecks);
     reconciler.trigger();
   };
-  let onOverridden = (): void => {};
-  const overridden = options.overridden ? new Promise<void>((resolve) => (onOverridden = resolve)) : undefined;
   // The keys of a previous run must be taken over before they expire.
   const gatherMs = Math.min(options.gatherMs ?? AGENT_DEFAULTS.gatherMs, (ttlSeconds * 1_000) / 3);
   const gathering = new AbortController();
-  const complete = Promise.all([gathered.ready, overridden]);
-  void Promise.race([complete, sleep(gatherMs, gathering.signal)]).then(() => {
+  void Promise.race([gathered.ready, sleep(gatherMs, gathering.signal)]).then(() => {
     gathering.abort();
     reconciler.start();
     parts.reporter?.begin();
@@ -256,12 +257,9 @@ export async function startAgent(
     },
     heartbeat: (service, failure) => gathered.heartbeats.beat(service, failure),
     maintain: (service, on, reason) => state.maintain(service, on, reason),
-    override(overrides) {
-      state.override(overrides);
-      onOverridden();
-    },
-    refreshOverridesWith(refresh) {
-      refreshOverrides = refresh;
+    override: (overrides) => state.override(overrides),
+    followOverrides(source) {
+      overrideSource = source;
     },
     flush: (timeoutMs) => reconciler.flush(timeoutMs),
     async close(policy = { kind: 'release' }, hurry) {
@@ -274,11 +272,15 @@ export async function startAgent(
         await sleep(policy.ms, hurry);
       }
       // Remove the keys first, because a source that closes slowly must not keep dead services registered.
-      await Promise.all([
+      const [leases] = await Promise.all([
         reconciler.close(policy.kind === 'drain' ? 'release' : policy.kind),
         parts.reporter?.close(policy.kind === 'restart'),
       ]);
-      await Promise.all([gathered.close(), saved]);
+      await Promise.all([
+        gathered.close(),
+        saved,
+        stateDir === undefined ? undefined : handOverLeases(stateDir, leases),
+      ]);
     },
   };
 }

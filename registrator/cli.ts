@@ -47,9 +47,8 @@ function refuseUnknownCommand(word: string): void {
 }
 
 const GLIDERLABS_HELP = `
-gliderlabs/registrator options are also accepted. -cleanup, -ttl-refresh,
--retry-attempts and -retry-interval have no effect because the agent always
-renews its keys, removes stale keys and retries.`;
+gliderlabs/registrator options are also accepted. -ttl-refresh, -retry-attempts
+and -retry-interval have no effect because the agent always renews and retries.`;
 
 /** Returns the command to mount under `roster`. Calls `done` with the exit status when it has run. */
 export function registratorCommand(context: CliContext, done: (status: number) => void): Command {

@@ -16,7 +16,6 @@ import type { Service } from './service.ts';
 import type { RecordSource } from './write/records.ts';
 
 export class Reports implements RecordSource {
-  readonly kept = FAILURES_PREFIX;
   readonly #agent: string;
   readonly #services: () => Iterable<Service>;
   readonly #log: Logger;
@@ -29,6 +28,10 @@ export class Reports implements RecordSource {
     this.#agent = agent;
     this.#services = services;
     this.#log = log;
+  }
+
+  restorable(): string[] {
+    return [...this.#services()].map((service) => `${FAILURES_PREFIX}${fullName(service)}`);
   }
 
   restore(found: ReadonlyMap<string, string>): void {

@@ -158,6 +158,12 @@ class TrackedHeartbeat implements WatchHeartbeat {
   }
 }
 
+class UnverifiedCheckpoint extends Checkpoint {
+  override async findReset(): Promise<number> {
+    return this.revision;
+  }
+}
+
 /** Pairs the ranges of a read-only transaction with their results. */
 export function toLists(ranges: readonly KeyRange[], { header, responses }: TxnResponse): (RangeList & KeyRange)[] {
   const revision = header?.revision ?? 0;
@@ -169,16 +175,18 @@ export function toLists(ranges: readonly KeyRange[], { header, responses }: TxnR
 
 /**
  * For readers that need several ranges at one revision and read them in a transaction: resolves when any of them may
- * have changed since its list, or when `signal` fires.
+ * have changed since its list, or when `signal` fires. `endsOnReconnect` suits many small ranges, which are cheaper to
+ * read again together than to verify one by one.
  */
 export async function waitForChange(
   client: MirrorClient,
   lists: readonly (RangeList & KeyRange)[],
-  options: TailOptions,
+  options: TailOptions & { readonly endsOnReconnect?: boolean },
 ): Promise<void> {
+  const History = options.endsOnReconnect ? UnverifiedCheckpoint : Checkpoint;
   await within(options.signal, (signal) => {
     const watch = async (list: RangeList & KeyRange): Promise<void> => {
-      const items = tail(client, new Checkpoint(client, list, list), { ...options, signal });
+      const items = tail(client, new History(client, list, list), { ...options, signal });
       for await (const { kind } of items) if (kind !== 'progress') return;
     };
     return Promise.race([aborted(signal), ...lists.map(watch)]);

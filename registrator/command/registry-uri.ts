@@ -21,8 +21,8 @@ const OPTIONS: Readonly<Record<string, { readonly flag?: string; readonly value:
     tags: { flag: '--tags', value: true },
     resync: { flag: '--resync', value: true },
     deregister: { flag: '--deregister', value: true },
-    // These are not needed here: the agent always renews its keys, removes old ones and retries.
-    cleanup: { value: false },
+    cleanup: { flag: '--cleanup', value: false },
+    // These are not needed here: the agent always renews its keys and retries.
     'ttl-refresh': { value: true },
     'retry-attempts': { value: true },
     'retry-interval': { value: true },
@@ -37,7 +37,7 @@ export function withOwnFlags(argv: readonly string[]): string[] {
     const [, name = '', given] = /^--?([a-zA-Z-]+)(?:=(.*))?$/s.exec(word) ?? [];
     const option = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined;
     // A flag that both agents have needs no change.
-    if (option === undefined || word.startsWith(`--${option.flag?.slice(2)}`)) {
+    if (option === undefined || (option.value && word.startsWith(`--${option.flag?.slice(2)}`))) {
       // Programs in Go accept one dash for every flag.
       words.push(/^-[a-zA-Z]{2}/.test(word) ? `-${word}` : word);
       continue;

@@ -16,7 +16,7 @@ import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '
 import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
 import { DIALECTS, type Dialect } from '../files/dialect.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../metadata/naming.ts';
-import { readOverrides, watchOverrides } from '../operate/overrides.ts';
+import { OverrideWatch, readOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
 import type { Service } from '../service.ts';
 import { entriesOf, faultReporter } from '../write/entries.ts';
@@ -30,7 +30,7 @@ import { type OpenedRegistry, openRegistry } from './open-registry.ts';
 import { openServers } from './open-servers.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { RESTART_SIGNAL, StopSignals, untilSignal } from './stop-signals.ts';
-import { type StoreFlags, storeSettings } from './store-flags.ts';
+import { type StoreFlags, shuffleEndpoints, storeSettings } from './store-flags.ts';
 import { each, hostOrDomain, listenAddress, percentage, stopPolicy, wholeNumber } from './values.ts';
 
 export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags {
@@ -53,6 +53,7 @@ export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags {
   overrides: boolean;
   listen?: { host: string; port: number };
   allowHost?: string[];
+  cleanup?: boolean;
   once?: boolean;
   dryRun?: boolean;
 }
@@ -125,6 +126,7 @@ export function addAgentFlags(command: Command): Command {
         .argParser(stopPolicy)
         .default({ kind: 'release' }, 'release'),
     )
+    .option('--cleanup', "at startup, search the whole store for this host's stale gliderlabs/registrator keys")
     .optionsGroup('Operation:')
     .option(
       '--listen <address>',
@@ -161,6 +163,7 @@ export function agentOptions(flags: AgentFlags, env: Environment, context: CliCo
     deregister: flags.deregister,
     withdrawPercentMax: flags.maxWithdrawn,
     swarm: flags.swarm ?? false,
+    scansAll: flags.cleanup,
     resyncMs: flags.resync * 1_000,
     allowLinkLocalChecks: flags.allowLinkLocalChecks ?? false,
   };
@@ -188,7 +191,8 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Cli
   const fault = folderFault(options.files);
   // A running agent waits for the folder.
   if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
-  const store = await openRegistry(storeSettings(flags, env, log));
+  const settings = storeSettings(flags, env, log);
+  const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) });
   try {
     if (flags.dryRun) {
       const run = (signal: AbortSignal) => preview(flags, options, store, log, context, signal);
@@ -208,20 +212,21 @@ async function preview(
   context: CliContext,
   signal: AbortSignal,
 ): Promise<number> {
-  const { layouts = [], hostname, docker } = options;
+  const { layouts = [], hostname, docker, scansAll } = options;
   const gathered = gatherServices(options, log, () => {});
   let services: readonly Service[];
   try {
     await Promise.race([gathered.ready, aborted(signal)]);
     signal.throwIfAborted();
-    if (flags.overrides && client !== undefined) gathered.state.override(await readOverrides(client, log));
+    if (flags.overrides && client !== undefined)
+      gathered.state.override(await readOverrides(client, gathered.state.services(), log));
     services = [...gathered.state.services().values()];
   } finally {
     await gathered.close();
   }
   const onFault = faultReporter(log);
   const compare = (permitted: readonly Layout[]): Promise<string[]> => {
-    const settings = { layouts: permitted, hostname, sweepUnleased: docker !== undefined };
+    const settings = { layouts: permitted, hostname, sweepUnleased: docker !== undefined, scansAll };
     return previewWrites(entriesOf(services, permitted, onFault), settings, registry, log);
   };
   let lines: readonly string[];
@@ -258,7 +263,6 @@ async function follow(
   const stop = new StopSignals(signals, [RESTART_SIGNAL]);
   const api = sourcesOfApi(flags);
   const client = flags.overrides ? store.client : undefined;
-  const overridden = client !== undefined;
   const { registry } = store;
   const records = store.client !== undefined;
   const markers = store.client;
@@ -269,10 +273,10 @@ async function follow(
     ? undefined
     : markers && new NodeReporter(markers, { node, role: 'agent', identity: stateDir ?? '', ttlSeconds, log });
   const agent = await startAgent(
-    { ...options, api, overridden, stateDir, isTransient: flags.once === true },
+    { ...options, api, stateDir, isTransient: flags.once === true },
     { registry, records, markers, reporter, log },
   );
-  const overrides = client && watchOverrides(client, agent, log);
+  const overrides = client && new OverrideWatch(client, agent, log);
   const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
     await overrides?.close();

@@ -2,6 +2,7 @@
  * Flags for the connection to the store. Names and meanings are etcdctl's, and each flag is also a variable
  * ETCDCTL_<NAME>.
  */
+import { randomInt } from 'node:crypto';
 import type { Command } from 'commander';
 import { Client } from '../../client/client.ts';
 import type { Credentials } from '../../client/login.ts';
@@ -66,6 +67,12 @@ export function storeSettings(given: StoreFlags, env: Environment, log: Logger):
 /** @throws UsageError if a flag or variable cannot be used */
 export function openStore(settings: StoreSettings, program: 'registrator' | 'exec' = 'registrator'): Client {
   return asUsageError(() => new Client({ ...settings, author: agentName(program) }));
+}
+
+/** A client prefers its first endpoint, so a fleet with one list would put all of its load on one member. */
+export function shuffleEndpoints(endpoints: readonly string[]): string[] {
+  const rest = [...endpoints];
+  return endpoints.flatMap(() => rest.splice(randomInt(rest.length), 1));
 }
 
 /** Returns a function that connects to the same store as somebody else. */

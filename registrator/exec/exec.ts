@@ -13,7 +13,7 @@ import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../a
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import { anyAddress } from '../health/forbidden.ts';
 import { tcpProbe } from '../health/probes.ts';
-import { watchOverrides } from '../operate/overrides.ts';
+import { OverrideWatch } from '../operate/overrides.ts';
 import type { Service, ServiceChange } from '../service.ts';
 import type { Sink, Source, SourceContext } from '../source.ts';
 import type { CommandConfig } from './command-config.ts';
@@ -79,14 +79,13 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
       markerWriter,
       onChange,
       sources: [source],
-      overridden: parts.overrides !== undefined,
       sweepUnleased: false,
       coalesceMs: 0,
       callTimeoutMs: FAREWELL_MS,
     },
     parts,
   );
-  const overrides = parts.overrides && watchOverrides(parts.overrides, agent, log);
+  const overrides = parts.overrides && new OverrideWatch(parts.overrides, agent, log);
   parts.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
   void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
   const registration: Registration = {

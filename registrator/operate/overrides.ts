@@ -1,131 +1,197 @@
 /**
  * Overrides: keys below `/_roster/overrides/` with which an operator drains a service, takes it out of use or changes its
- * weight, wherever its agent runs. Each agent follows them and applies those of its own services.
+ * weight, wherever its agent runs. Each agent follows those of its own instances, so a drain wakes only one agent.
  */
-import { prefixRange } from '../../client/key.ts';
+
+import { isDeepStrictEqual } from 'node:util';
+import type { CallOptions } from '../../client/api.ts';
+import { isDenial } from '../../client/denial.ts';
+import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
-import type { Freshness } from '../../client/mirror/freshness.ts';
-import { mirror } from '../../client/mirror/mirror.ts';
+import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
+import { type RangeList, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
-import { readAll } from '../../client/pages.ts';
-import { Checkpoint } from '../../client/watch/checkpoint.ts';
+import { textOf } from '../../client/text/entry.ts';
+import { get } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
+import { stripPort } from '../../model/services/former-id.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import type { RunningAgent } from '../agent.ts';
+import type { Service } from '../service.ts';
+import type { RemoteInput } from '../write/reconcile.ts';
+import { ignoreDenial } from '../write/refusal.ts';
 
-/** Delay before the overrides are read again after the store has denied the permission. */
-const DENIED_RETRY_MS = 60_000;
+/** All ranges are read in one transaction. An agent that needs more follows whole services, and then all overrides. */
+export const OVERRIDE_RANGES_MAX = 100;
 
-/** The overrides by `<name>/<id>`, as the store has them. */
-class Overrides {
-  readonly all = new Map<string, Override>();
-  /** Also has the invalid ones. */
-  readonly #revisions = new Map<string, number>();
-  readonly #log: Logger;
+/** Paths below the prefix, and whether each also stands for the paths that start with it. */
+type Scope = ReadonlyMap<string, boolean>;
+type Lists = readonly (RangeList & KeyRange)[];
+type OverriddenAgent = Pick<RunningAgent, 'services' | 'override' | 'followOverrides'>;
 
-  constructor(log: Logger) {
-    this.#log = log;
+/** A key that does not exist, so that an agent without instances still notices an outage. */
+const IDLE_SCOPE: Scope = new Map([['', false]]);
+
+function findScope(services: ReadonlyMap<string, Service>): Scope {
+  const paths = new Map<string, boolean>();
+  for (const [path, { name, consul }] of services) {
+    if (paths.size > OVERRIDE_RANGES_MAX) break;
+    // A Consul service keeps the overrides of its former IDs.
+    const stem = consul === undefined ? path : stripPort(path);
+    paths.set(stem, stem.endsWith(':'));
+    if (consul?.formerId !== undefined) paths.set(`${name}/${consul.formerId}`, consul.formerId.endsWith(':'));
   }
-
-  replace(kvs: readonly KeyValue[]): void {
-    this.all.clear();
-    this.#revisions.clear();
-    for (const kv of kvs) this.apply(kv, false);
-  }
-
-  matches(kvs: readonly KeyValue[]): boolean {
-    return kvs.length === this.#revisions.size && kvs.every((kv) => this.#revisions.get(kv.key) === kv.mod_revision);
-  }
-
-  apply(kv: KeyValue, deleted: boolean): void {
-    const service = byteStringToUtf8(kv.key).slice(OVERRIDES_PREFIX.length);
-    this.all.delete(service);
-    this.#revisions.delete(kv.key);
-    if (deleted) return;
-    this.#revisions.set(kv.key, kv.mod_revision);
-    const found = readOverride(Buffer.from(kv.value).toString('utf8'));
-    if (found instanceof InvalidRecord) this.#log.warn({ service, reason: found.reason }, 'invalid override ignored');
-    else this.all.set(service, found);
-  }
+  if (paths.size <= OVERRIDE_RANGES_MAX) return paths;
+  const names = new Set(Array.from(services.values(), ({ name }) => name));
+  return new Map(names.size > OVERRIDE_RANGES_MAX ? [['', true]] : [...names].map((name) => [`${name}/`, true]));
 }
 
-/** Returns the current overrides; none if the store cannot be read. */
-export async function readOverrides(client: KeyCalls, log: Logger): Promise<ReadonlyMap<string, Override>> {
-  const overrides = new Overrides(log);
+async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<Lists> {
+  const ranges = [...scope].map(([path, isPrefix]) =>
+    isPrefix ? prefixRange(OVERRIDES_PREFIX + path) : { key: keyBytes(OVERRIDES_PREFIX + path), range_end: '' },
+  );
+  return toLists(ranges, await client.txn({ success: ranges.map((range) => get(range)) }, options));
+}
+
+function toValues(lists: Lists): Map<string, string> {
+  const kvs = lists.flatMap((list) => list.kvs);
+  return new Map(kvs.map(({ key, value }) => [byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length), textOf(value)]));
+}
+
+/** Does not warn again about the values in `known`. */
+function parse(values: ReadonlyMap<string, string>, log: Logger, known?: typeof values): Map<string, Override> {
+  const overrides = new Map<string, Override>();
+  for (const [service, text] of values) {
+    const found = readOverride(text);
+    if (!(found instanceof InvalidRecord)) overrides.set(service, found);
+    else if (known?.get(service) !== text) log.warn({ service, reason: found.reason }, 'invalid override ignored');
+  }
+  return overrides;
+}
+
+/** Returns the current overrides of the services; none if the store cannot be read. */
+export async function readOverrides(
+  client: KeyCalls,
+  services: ReadonlyMap<string, Service>,
+  log: Logger,
+): Promise<ReadonlyMap<string, Override>> {
   try {
-    overrides.replace((await client.getPrefix(OVERRIDES_PREFIX)).kvs);
+    return parse(toValues(await readScope(client, findScope(services), {})), log);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
+    return new Map();
   }
-  return overrides.all;
 }
 
-export interface OverrideWatch {
+/** Applies the overrides to an agent as they change. Create it right after the agent, before its first write. */
+export class OverrideWatch implements RemoteInput {
+  readonly #client: KeyCalls;
+  readonly #agent: OverriddenAgent;
+  readonly #log: Logger;
+  readonly #tracker: FreshnessTracker;
+  readonly #running: Promise<void>;
+  /** Ends the current watches. */
+  #round = new AbortController();
+  /** Read by {@link refresh}, for the next round to watch. */
+  #unwatched: Lists | undefined;
+  /** What the latest read has covered, even if it was denied. */
+  #scope = IDLE_SCOPE;
+  #values: ReadonlyMap<string, string> = new Map();
+  /** Reads do not overlap, so an older result never replaces a newer one. */
+  #reading: Promise<unknown> = Promise.resolve();
+  #isDenied = false;
+  #isClosed = false;
+
+  constructor(client: KeyCalls, agent: OverriddenAgent, log: Logger) {
+    this.#client = client;
+    this.#agent = agent;
+    this.#log = log;
+    this.#tracker = trackFreshness('overrides', log);
+    agent.followOverrides(this);
+    this.#running = this.#run();
+  }
+
   /** Undefined if the agent has never had the permission to read the overrides. */
-  readonly freshness: Freshness | undefined;
-  close(): Promise<void>;
-}
+  get freshness(): Freshness | undefined {
+    return this.#isDenied ? undefined : this.#tracker.freshness;
+  }
 
-type OverriddenAgent = Pick<RunningAgent, 'override'> & Partial<Pick<RunningAgent, 'refreshOverridesWith'>>;
+  isComplete(): boolean {
+    return this.#isClosed || this.#covers(findScope(this.#agent.services()));
+  }
 
-/** Applies the overrides to the agent as they change. */
-export function watchOverrides(client: KeyCalls, agent: OverriddenAgent, log: Logger): OverrideWatch {
-  const range = prefixRange(OVERRIDES_PREFIX);
-  const overrides = new Overrides(log);
-  const tracker = trackFreshness('overrides', log);
-  let stop = new AbortController();
-  let isDenied = false;
-  const options = {
-    tracker,
-    onConfirmed: () => {
-      isDenied = false;
-    },
-    // The agent waits for the overrides before it registers anything. It reports a rejection when it tries to write.
-    onError: (error: RosterError) => {
-      if (error.kind === 'refused') agent.override(overrides.all);
-    },
+  async refresh(options: CallOptions): Promise<void> {
+    if (this.#isClosed) return;
+    await this.#read(options, (lists) => {
+      this.#unwatched = lists;
+      this.#round.abort();
+    }).catch(ignoreDenial);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#round.abort();
+    this.#tracker.close();
+    await this.#running;
+  }
+
+  #covers(scope: Scope): boolean {
+    return [...scope].every(([path, isPrefix]) => this.#scope.get(path) === isPrefix);
+  }
+
+  async #run(): Promise<void> {
+    let hasLogged = false;
+    const onConfirmed = (): void => {
+      this.#isDenied = false;
+    };
     // An agent's user does not need this permission unless operators use overrides.
-    onDenied: (error: RosterError) => {
-      if (!isDenied) log.info({ reason: error.message }, 'cannot read operator overrides');
-      isDenied = true;
-      agent.override(overrides.all);
+    const onDenied = (error: RosterError): number => {
+      if (!hasLogged && this.#scope !== IDLE_SCOPE) {
+        hasLogged = true;
+        this.#log.info({ reason: error.message }, 'cannot read operator overrides');
+      }
+      this.#isDenied = true;
       return DENIED_RETRY_MS;
-    },
-  };
-  const follow = async (signal: AbortSignal, from?: Checkpoint): Promise<void> => {
-    for await (const update of mirror(client, range, { ...options, signal, from })) {
-      if (signal.aborted) return;
-      if (update.kind === 'progress') continue;
-      if (update.kind === 'list') overrides.replace(update.kvs);
-      else for (const { type, kv } of update.events) overrides.apply(kv, type === EventType.values.DELETE);
-      agent.override(overrides.all);
+    };
+    while (!this.#isClosed) {
+      this.#round = new AbortController();
+      const { signal } = this.#round;
+      const options = { signal, tracker: this.#tracker, onConfirmed, onDenied };
+      const unwatched = this.#unwatched;
+      this.#unwatched = undefined;
+      const lists = await readConfirmed(options, async () => unwatched ?? this.#read({ signal }));
+      if (lists !== undefined) await waitForChange(this.#client, lists, { ...options, endsOnReconnect: true });
     }
-  };
-  let running = follow(stop.signal);
-  agent.refreshOverridesWith?.(async (call) => {
-    const list = await readAll(client, range, call).catch((error: unknown) => {
-      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+  }
+
+  #read(options: CallOptions, onWidened?: (lists?: Lists) => void): Promise<Lists> {
+    const reading = this.#reading.then(async () => {
+      const services = this.#agent.services();
+      // A user with permission for single services would be denied the idle scope.
+      const scope = services.size === 0 ? this.#scope : findScope(services);
+      const cover = (lists?: Lists): void => {
+        if (!this.#covers(scope)) onWidened?.(lists);
+        this.#scope = scope;
+      };
+      const lists = await readScope(this.#client, scope, options).catch((error: unknown) => {
+        if (isDenial(error)) cover();
+        throw error;
+      });
+      cover(lists);
+      this.#apply(toValues(lists));
+      return lists;
     });
-    if (list === undefined || stop.signal.aborted || overrides.matches(list.kvs)) return;
-    // The watch would otherwise deliver older changes later.
-    stop.abort();
-    stop = new AbortController();
-    overrides.replace(list.kvs);
-    agent.override(overrides.all);
-    running = Promise.all([running, follow(stop.signal, new Checkpoint(client, range, list))]).then(() => {});
-  });
-  return {
-    get freshness() {
-      return isDenied ? undefined : tracker.freshness;
-    },
-    async close() {
-      stop.abort();
-      tracker.close();
-      await running;
-    },
-  };
+    this.#reading = reading.catch(() => {});
+    return reading;
+  }
+
+  #apply(values: ReadonlyMap<string, string>): void {
+    if (isDeepStrictEqual(values, this.#values)) return;
+    this.#agent.override(parse(values, this.#log, this.#values));
+    this.#values = values;
+  }
 }

@@ -1,14 +1,16 @@
 /** Registers services in Roster or any other etcd v3 store. */
+
 import type { CallOptions, EtcdClient, KeepLeaseOptions, KeptLease, WatchHistory } from '../../client/api.ts';
 import type { Client } from '../../client/client.ts';
+import { prefixRange } from '../../client/key.ts';
 import { del, get, hasLease, put, unchanged } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue, type RequestOp } from '../../core/wire/messages.ts';
 import type { Registry, StoredKey, WatchEnd, Write } from './registry.ts';
 
-export type StoreClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'watch' | 'keepLease'> &
-  Pick<Client, 'leaseTimeToLive'>;
+export type StoreClient = Pick<EtcdClient, 'getPrefix' | 'range' | 'txn' | 'watch' | 'keepLease'> &
+  Pick<Client, 'leaseTimeToLive' | 'resumeLease'>;
 
 /** Ends a watch at each reconnect, because reading all keys in one batch is cheaper than verifying each watch's history. */
 const ALWAYS_RESET: WatchHistory = { record() {}, findReset: async () => 0 };
@@ -21,8 +23,10 @@ export class EtcdRegistry implements Registry {
     this.#client = client;
   }
 
-  async list(prefix: string, options: CallOptions): Promise<StoredKey[]> {
-    const { kvs } = await this.#client.getPrefix(prefix, options);
+  async list(prefix: string, options: CallOptions, limit?: number): Promise<StoredKey[]> {
+    const { kvs } = await (limit === undefined
+      ? this.#client.getPrefix(prefix, options)
+      : this.#client.range({ ...prefixRange(prefix), limit }, options));
     return kvs.map(storedKey);
   }
 
@@ -55,6 +59,14 @@ export class EtcdRegistry implements Registry {
 
   keepLease(ttlSeconds: number, options: KeepLeaseOptions): Promise<KeptLease> {
     return this.#client.keepLease(ttlSeconds, options);
+  }
+
+  resumeLease(id: bigint, options: KeepLeaseOptions): Promise<KeptLease | undefined> {
+    return this.#client.resumeLease(id, options);
+  }
+
+  async leaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
+    return (await this.#client.leaseTimeToLive(id, { ...options, keys: true })).keys.map(byteStringToUtf8);
   }
 
   async leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined> {

@@ -122,24 +122,39 @@ export class Leases {
     this.#kept.clear();
   }
 
+  /** Continues a lease of the previous process. Resolves with false if it has expired or has another TTL. */
+  async resume(id: bigint, signal: AbortSignal): Promise<boolean> {
+    const lease = await this.#registry.resumeLease?.(id, this.#keepOptions(signal));
+    if (lease?.ttlSeconds === this.#options.ttlSeconds) this.#add(lease, 'lease resumed');
+    else lease?.close();
+    return this.isLive(id);
+  }
+
   async #grant(signal: AbortSignal): Promise<KeptLease> {
-    const { ttlSeconds, callTimeoutMs: timeoutMs } = this.#options;
+    const lease = await this.#registry.keepLease(this.#options.ttlSeconds, this.#keepOptions(signal));
+    this.#reportLost();
+    this.#add(lease, 'lease granted');
+    return lease;
+  }
+
+  #keepOptions(signal: AbortSignal): KeepLeaseOptions {
     const onUnreachable = this.#onUnreachable;
-    const lease = await this.#registry.keepLease(ttlSeconds, {
+    return {
       signal,
-      timeoutMs,
+      timeoutMs: this.#options.callTimeoutMs,
       onResumed: this.#onDoubt,
       // A lease survives an outage of the store, and a full store would not grant another one.
       onOverdue: () => this.doubt(),
       ...(onUnreachable && { onUnreachable }),
-    });
-    this.#reportLost();
+    };
+  }
+
+  #add(lease: KeptLease, message: string): void {
     this.#kept.set(lease.id, lease);
     this.#own.add(lease.id);
     const [oldest] = this.#own;
     if (this.#own.size > OWN_LEASES_MAX) this.#own.delete(oldest!);
     lease.lost.addEventListener('abort', this.#onDoubt, { once: true });
-    this.#log.info({ lease: lease.id.toString(16), ttlSeconds: lease.ttlSeconds }, 'lease granted');
-    return lease;
+    this.#log.info({ lease: lease.id.toString(16), ttlSeconds: lease.ttlSeconds }, message);
   }
 }

@@ -1,6 +1,6 @@
 /** Leaves out the implicit layout while the store denies it: a role made for an earlier version covers only `/services/`. */
 import type { CallOptions } from '../../client/api.ts';
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { isDenial } from '../../client/denial.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Layout } from './layouts.ts';
 import type { Registry } from './registry.ts';
@@ -11,6 +11,8 @@ export class PermittedLayouts {
   readonly #registry: Registry;
   readonly #log: Logger;
   #isDenied = false;
+  /** The user may have permission for single services only. */
+  #probedService = '';
 
   constructor(layouts: readonly Layout[], registry: Registry, log: Logger) {
     this.#all = layouts;
@@ -24,9 +26,10 @@ export class PermittedLayouts {
   }
 
   /** Returns the implicit layout if it is the cause of `error`, and leaves it out from now on. */
-  async blame(error: unknown, options: CallOptions): Promise<Layout | undefined> {
+  async blame(error: unknown, service: string, options: CallOptions): Promise<Layout | undefined> {
     const [implicit, [first]] = [this.#implicit, this.#all];
     if (implicit === undefined || first === undefined || this.#isDenied || !isDenial(error)) return undefined;
+    this.#probedService = service;
     if ((await this.#isWritable(implicit, options)) || !(await this.#isWritable(first, options))) return undefined;
     this.#isDenied = true;
     this.#log.warn(
@@ -44,7 +47,8 @@ export class PermittedLayouts {
   }
 
   /** The store checks the permissions for a conditional write even if its condition fails. */
-  async #isWritable({ root: key }: Layout, options: CallOptions): Promise<boolean> {
+  async #isWritable({ root }: Layout, options: CallOptions): Promise<boolean> {
+    const key = `${root}${this.#probedService}/`;
     try {
       await this.#registry.write([{ kind: 'sweep', key, seen: { key, value: '', lease: 0n, revision: 0 } }], options);
       return true;
@@ -69,6 +73,3 @@ export function withPermittedLayouts<T>(
     return work(withoutImplicit(layouts));
   });
 }
-
-const isDenial = (error: unknown): boolean =>
-  error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;

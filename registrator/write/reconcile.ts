@@ -19,16 +19,16 @@ import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
 import { PermittedLayouts } from './permitted-layouts.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
-import { type RecordSource, Records } from './records.ts';
-import { refusalText } from './refusal.ts';
-import type { Registry } from './registry.ts';
+import { PreviousRun, type SweepOptions } from './previous-run.ts';
+import { isRecordKey, type RecordSource, Records } from './records.ts';
+import { ignoreDenial, refusalText } from './refusal.ts';
+import { listLeasedKeys, type Registry } from './registry.ts';
 import { Rivals } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
 
-export interface ReconcilerOptions {
+export interface ReconcilerOptions extends SweepOptions {
   layouts: readonly Layout[];
-  hostname: string;
   ttlSeconds: number;
   /** Milliseconds for which changes are collected before they are written together. */
   coalesceMs: number;
@@ -39,8 +39,16 @@ export interface ReconcilerOptions {
   verifyMs: number;
   /** Limit on one call to the store, and on the removal of the keys at the end, in milliseconds. */
   callTimeoutMs: number;
-  /** Also remove keys without a lease that gliderlabs/registrator wrote for this host name. */
-  sweepUnleased: boolean;
+  /** The leases that the previous process has handed over. */
+  inheritedLeases?: readonly bigint[];
+}
+
+/** A part of the desired state that is itself read from the store. */
+export interface RemoteInput {
+  /** Whether it has been read for all current services. Nothing is written until then. */
+  isComplete(): boolean;
+  /** Also called before keys are written after an outage. */
+  refresh(options: CallOptions): Promise<void>;
 }
 
 export interface ReconcilerParts {
@@ -48,8 +56,7 @@ export interface ReconcilerParts {
   log: Logger;
   /** Returns the keys that the store should hold. Called before every comparison. */
   desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
-  /** Brings the desired state up to date. Called before keys are written after an outage. */
-  catchUp?: (options: CallOptions) => Promise<void> | undefined;
+  remoteInput?: () => RemoteInput | undefined;
   /** Whether all services of this host are known, so that unwanted keys of a previous run can be removed. */
   complete: () => boolean;
   onChange?: ((change: ServiceChange) => void) | undefined;
@@ -88,14 +95,17 @@ export class Reconciler {
   readonly #records: Records | undefined;
   readonly #markers: Markers | undefined;
   readonly #layouts: PermittedLayouts;
-  #listDue = true;
+  readonly #inherited: Set<bigint>;
+  /** Undefined once its keys have been removed. */
+  #previousRun: PreviousRun | undefined;
+  /** The leases of this agent may hold keys that it does not know about. */
+  #listDue = false;
   /**
    * When to list the keys again, in milliseconds since 1970; 0: never. A write with an unknown outcome has arrived by
    * then, or never will.
    */
   #relistAtMs = 0;
-  #verifyDue = false;
-  #swept = false;
+  #verifyDue = true;
   #wasReset = false;
   #dirty = true;
   #trouble = '';
@@ -121,6 +131,8 @@ export class Reconciler {
     this.#markerWatch = new KeyWatches(registry, () => true, onDoubt);
     this.#rivals = new Rivals(registry, options.hostname, log);
     this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
+    this.#inherited = new Set(options.inheritedLeases);
+    this.#previousRun = new PreviousRun(registry, options, this.#leases);
     this.#layouts = new PermittedLayouts(options.layouts, registry, log);
     const onReset = (): void => {
       this.#wasReset = true;
@@ -183,13 +195,21 @@ export class Reconciler {
     });
   }
 
-  /** Never rejects. */
-  async close(mode: CloseMode = 'release'): Promise<void> {
+  /** Resolves with the leases that a successor can continue. Never rejects. */
+  async close(mode: CloseMode = 'release'): Promise<bigint[]> {
     this.#stopping.abort();
     this.#wake?.();
     await this.#finished;
     this.#watches.close();
     this.#markerWatch.close();
+    // A write that is still in flight could add a key that the successor never learns about.
+    const canHandOver = mode !== 'release' && Date.now() >= this.#relistAtMs;
+    const leases = canHandOver ? [...this.#inherited, ...this.#leases.live.map(({ id }) => id)] : [];
+    await this.#release(mode);
+    return leases;
+  }
+
+  async #release(mode: CloseMode): Promise<void> {
     try {
       if (mode !== 'restart') await this.#markers?.release({ timeoutMs: this.#options.callTimeoutMs });
       if (mode !== 'release' || this.#leases.live.length === 0) return;
@@ -240,7 +260,10 @@ export class Reconciler {
         this.#waiting.unshift(...waiting);
         this.#dirty = true;
         const waitMs = Math.round(backoff.next());
-        const reason = refusalText(error);
+        const reason = refusalText(
+          error,
+          this.#layouts.current.map(({ root }) => root),
+        );
         const level = reason === this.#trouble ? 'debug' : 'warn';
         this.#trouble = reason;
         this.#parts.log[level]({ reason, waitMs }, 'cannot update registrations in the store; retrying');
@@ -273,24 +296,25 @@ export class Reconciler {
   async #pass(isVerifying: boolean): Promise<void> {
     const { signal } = this.#stopping;
     const { pairs } = this.#stored;
+    await this.#resumeLeases();
     await this.#leases
       .refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal)
       .catch(async (error: unknown) => {
         if (!hasCode(error, 'NoSpace')) throw error;
         // A full store grants no lease, but must still learn which expired instances are not to be held.
-        const { isComplete, desired } = this.#readDesired();
+        const { isComplete, desired } = await this.#readDesired();
         await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
         throw error;
       });
-    if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#listDue = true;
-    let { isComplete, desired } = this.#readDesired();
+    if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#verifyDue = true;
+    let { isComplete, desired } = await this.#readDesired();
     await this.#read(desired);
     const mayBeBehind = isVerifying || this.#trouble !== '';
     if (mayBeBehind && planWrites(desired, pairs, this.#leases).some(({ kind }) => kind === 'put')) {
       // The instance may have been drained while this agent was cut off.
-      await this.#parts.catchUp?.(this.#callOptions());
+      await this.#parts.remoteInput?.()?.refresh(this.#callOptions());
       const known = desired;
-      ({ isComplete, desired } = this.#readDesired());
+      ({ isComplete, desired } = await this.#readDesired());
       if ([...desired.keys()].some((key) => !known.has(key))) await this.#stored.verify(desired, this.#callOptions());
     }
     this.#stored.forgetForeign(desired);
@@ -303,18 +327,39 @@ export class Reconciler {
     await this.#markers?.publish(desired, pairs, { isComplete, isVerifying }, this.#callOptions());
     const recordKey = this.#markers?.recordKey;
     this.#markerWatch.update(new Map(recordKey === undefined ? [] : [[recordKey, {}]]));
-    if (!this.#swept && isComplete) await this.#sweep(desired);
+    if (isComplete) await this.#sweep(desired);
+  }
+
+  /**
+   * A lease is continued only if all of its instances are still wanted. Otherwise it is left to expire, and the wanted
+   * keys move to a new one, as they do after a crash.
+   */
+  async #resumeLeases(): Promise<void> {
+    for (const id of this.#inherited) {
+      const keys = await listLeasedKeys(this.#parts.registry, [id], this.#callOptions());
+      const { desired } = await this.#readDesired();
+      const isWanted = (key: string): boolean =>
+        isRecordKey(key) || (desired.get(key)?.service.state ?? 'starting') !== 'starting';
+      const isCurrent = keys.some((key) => desired.has(key)) && keys.every(isWanted);
+      if (isCurrent && (await this.#leases.resume(id, this.#stopping.signal).catch(ignoreDenial))) {
+        for (const key of keys) (isRecordKey(key) ? this.#records : this.#stored)?.assume(key, id);
+      }
+      this.#inherited.delete(id);
+    }
   }
 
   /** Both are read together, because the services may be incomplete although all sources report during the pass. */
-  #readDesired(): { isComplete: boolean; desired: ReadonlyMap<string, Entry> } {
+  async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, Entry> }> {
+    const input = this.#parts.remoteInput?.();
+    while (input?.isComplete() === false) await input.refresh(this.#callOptions());
     const desired = this.#parts.desired(this.#layouts.current);
     this.#watches.update(desired);
     return { isComplete: this.#parts.complete(), desired };
   }
 
   async #retryWithoutDeniedLayout(error: unknown): Promise<void> {
-    const denied = await this.#layouts.blame(error, this.#callOptions());
+    const [first] = this.#parts.desired(this.#layouts.current).values();
+    const denied = await this.#layouts.blame(error, first?.service.name ?? '', this.#callOptions());
     if (denied === undefined) throw error;
     // Keys that can no longer be updated must not outlive their instance, so their leases are left to expire.
     for (const lease of this.#stored.forgetLayout(denied)) this.#leases.drop(lease);
@@ -345,6 +390,7 @@ export class Reconciler {
   }
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
+    this.#previousRun?.note(this.#stored.pairs);
     return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // The record of the previous run stays until the checks have a result.
@@ -371,12 +417,17 @@ export class Reconciler {
     if (verify || this.#trouble !== '') await this.#markers?.verify(this.#callOptions());
     if (this.#wasReset) {
       this.#wasReset = false;
-      this.#swept = false;
+      // A restore can bring back the keys of previous runs, which must be taken over or removed as at startup.
+      this.#previousRun = new PreviousRun(this.#parts.registry, this.#options, this.#leases);
       this.#listDue = true;
-      this.#stored.startOver();
+      this.#stored.forgetAll();
     }
     if (this.#listDue || relist) {
-      await this.#stored.list(this.#layouts.current, desired, this.#callOptions());
+      const leases = this.#leases.live.map(({ id }) => id);
+      const keys = (await listLeasedKeys(this.#parts.registry, leases, this.#callOptions())).filter(
+        (key) => !isRecordKey(key) && this.#layouts.current.some(({ root }) => key.startsWith(root)),
+      );
+      await this.#stored.verify(desired, this.#callOptions(), keys);
       this.#listDue = false;
       if (relist) this.#relistAtMs = 0;
     } else if (verify) {
@@ -386,12 +437,13 @@ export class Reconciler {
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
-    const writes = this.#stored.leftovers(desired, this.#options.sweepUnleased);
+    if (this.#previousRun === undefined) return;
+    const writes = await this.#previousRun.planSweep(this.#layouts.current, desired, this.#callOptions());
     await this.#transactions.write(writes);
     if (writes.length > 0) {
       this.#parts.log.info({ keys: writes.map(({ key }) => key) }, 'removed keys left by a previous run');
     }
-    this.#swept = true;
+    this.#previousRun = undefined;
   }
 
   #callOptions(): CallOptions {

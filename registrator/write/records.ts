@@ -8,7 +8,7 @@ import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import type { Leases } from './leases.ts';
-import { planWrites, type StoredPair } from './plan.ts';
+import { batches, planWrites, type StoredPair } from './plan.ts';
 import { refusalText } from './refusal.ts';
 import type { Registry } from './registry.ts';
 import { StoredKeys } from './stored-keys.ts';
@@ -17,10 +17,12 @@ import { Transactions } from './transactions.ts';
 /** Pause after the store has refused the records, in milliseconds. */
 const REFUSED_MS = 60_000;
 
+export const isRecordKey = (key: string): boolean => key.startsWith(FAILURES_PREFIX) || key.startsWith(READS_PREFIX);
+
 /** What the agent wants to tell. */
 export interface RecordSource {
-  /** The prefix whose keys are read once at the start, because a previous run may have written some of them. */
-  readonly kept: string;
+  /** The keys that are read once at the start, because a previous run may have written them. */
+  restorable(): string[];
   /** Called once with these keys and their values. */
   restore(found: ReadonlyMap<string, string>): void;
   /** Returns the records by key. */
@@ -70,6 +72,12 @@ export class Records {
     return this.#stored.pairs;
   }
 
+  /** Takes on a record that came with a lease of the previous process. */
+  assume(key: string, lease: bigint): void {
+    this.#stored.assume(key, lease);
+    this.#verifyDue = true;
+  }
+
   /** Writes what differs; with `verify`, after a comparison with the store. Rejects only if the agent has a bug. */
   async update(verify: boolean): Promise<void> {
     this.#verifyDue ||= verify;
@@ -87,8 +95,11 @@ export class Records {
   async #write(): Promise<void> {
     const options: CallOptions = { signal: this.#signal, timeoutMs: this.#options.callTimeoutMs };
     if (!this.#isRestored) {
-      const found = await this.#registry.list(this.#source.kept, options);
-      this.#source.restore(new Map(found.map(({ key, value }) => [key, value])));
+      const values = new Map<string, string>();
+      for (const batch of batches(this.#source.restorable())) {
+        for (const found of await this.#registry.read(batch, options)) if (found) values.set(found.key, found.value);
+      }
+      this.#source.restore(values);
       this.#isRestored = true;
     }
     const wanted = this.#source.wanted();

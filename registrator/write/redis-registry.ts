@@ -155,6 +155,10 @@ export class RedisRegistry implements Registry {
     return lease;
   }
 
+  async leaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
+    return (await this.#call(this.#redis.smembers(LEASE + hex(id)), options)).filter((key) => key !== '');
+  }
+
   async leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined> {
     const restMs = await this.#call(this.#redis.pttl(LEASE + hex(id)), options);
     return restMs < 0 ? undefined : restMs;

@@ -1,9 +1,14 @@
 /** Explains errors of the store to the operator of an agent. */
+import { isDenial } from '../../client/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 
+export function ignoreDenial(error: unknown): undefined {
+  if (!isDenial(error)) throw error;
+}
+
 /** Returns the reason of a failed call, with advice if there is any. */
-export function refusalText(error: unknown): string {
+export function refusalText(error: unknown, prefixes: readonly string[] = []): string {
   if (!(error instanceof RosterError)) return messageOf(error);
   switch (error.code) {
     case 'UserEmpty':
@@ -11,7 +16,7 @@ export function refusalText(error: unknown): string {
     case 'AuthFailed':
       return 'authentication failed; check --user and --password';
     case 'PermissionDenied':
-      return 'permission denied: grant the user a role with readwrite permission on the key prefix';
+      return `permission denied: grant the user a role with readwrite permission on ${prefixes.join(' and ') || 'the key prefix'}`;
     default:
       return error.message;
   }

@@ -2,7 +2,9 @@
  * The contract of a registry: a store of keys on leases, in which an agent registers its services. Every
  * implementation passes test/conformance/registry.ts.
  */
+
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../client/api.ts';
+import { ignoreDenial } from './refusal.ts';
 
 /**
  * Limit on the keys of one read or write. It is below etcd's --max-txn-ops (128), because etcd allows nested
@@ -41,8 +43,8 @@ export type WatchEnd = 'interrupted' | 'rejected';
 
 /** All promises reject with a RosterError. */
 export interface Registry {
-  /** Returns all keys that begin with `prefix`. */
-  list(prefix: string, options: CallOptions): Promise<StoredKey[]>;
+  /** Returns the keys that begin with `prefix`, in order. May stop after `limit` keys. */
+  list(prefix: string, options: CallOptions, limit?: number): Promise<StoredKey[]>;
   /** Reads at most {@link BATCH_KEYS_MAX} keys, in order; `undefined` for a missing one. */
   read(keys: readonly string[], options: CallOptions): Promise<(StoredKey | undefined)[]>;
   /**
@@ -57,6 +59,20 @@ export interface Registry {
   watch?(key: string, signal: AbortSignal, listener: (found: StoredKey | undefined) => void): Promise<WatchEnd>;
   /** Grants a lease and renews it. When it ends, the registry removes its keys. */
   keepLease(ttlSeconds: number, options: KeepLeaseOptions): Promise<KeptLease>;
+  /** Renews an existing lease from now on; `undefined` if it has ended. Absent if leases cannot be handed over. */
+  resumeLease?(id: bigint, options: KeepLeaseOptions): Promise<KeptLease | undefined>;
+  /** Returns the keys on a lease, and possibly some that have left it; none if it has ended. */
+  leaseKeys(id: bigint, options: CallOptions): Promise<string[]>;
   /** Returns the milliseconds until the lease ends unless it is renewed; `undefined` if it has ended. */
   leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined>;
+}
+
+/** Skips a lease that holds a key which the user may not read. */
+export async function listLeasedKeys(
+  registry: Registry,
+  leases: readonly bigint[],
+  options: CallOptions,
+): Promise<string[]> {
+  const lists = await Promise.all(leases.map((id) => registry.leaseKeys(id, options).catch(ignoreDenial)));
+  return lists.flatMap((keys = []) => keys);
 }

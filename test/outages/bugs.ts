@@ -55,7 +55,7 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'never-resumes',
-    patches: [{ file: 'registrator/operate/overrides', find: 'this.all.delete(service);', replace: '' }],
+    patches: [{ file: 'registrator/operate/overrides', find: 'toValues(lists));', replace: 'new Map([...this.#values, ...toValues(lists)]));' }],
     faults: ['drainInstances'],
     checker: 'convergence',
   },

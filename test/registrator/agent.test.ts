@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
-import { watchOverrides } from '../../registrator/operate/overrides.ts';
+import { OverrideWatch } from '../../registrator/operate/overrides.ts';
 import type { Service } from '../../registrator/service.ts';
 import type { Sink, Source } from '../../registrator/source.ts';
 import { parseLayout } from '../../registrator/write/layouts.ts';
@@ -171,7 +171,7 @@ describe('the agent', () => {
 
     it('registers no service that an operator has taken out of use', async () => {
       const events = await recordEvents(client, prefix, stop.signal);
-      const options = { hostname: 'h1', layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600, overridden: true };
+      const options = { hostname: 'h1', layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 };
       const agent = await startAgent(
         { ...options, sources: [new FixedSource([service('web', 1), service('db', 2)])] },
         { client },
@@ -216,7 +216,7 @@ describe('the agent', () => {
   it('follows the overrides that an operator writes to the store', async () => {
     const agent = await start([service('web', 1)]);
     const log = recordingLog();
-    const { close } = watchOverrides(client, agent, log);
+    const overrides = new OverrideWatch(client, agent, log);
     const key = `${OVERRIDES_PREFIX}web/h1:web:80`;
     const document = async () => JSON.parse((await contents(client, prefix)).pairs[`${prefix}/j/web/h1:web:80`]!);
     const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;
@@ -235,7 +235,7 @@ describe('the agent', () => {
       await expect.poll(document).toMatchObject({ state: 'up' });
       expect(await keys()).toBe(2);
     } finally {
-      await close();
+      await overrides.close();
     }
   });
 

@@ -5,7 +5,8 @@ import { parseRegistryUri, withOwnFlags } from '../../registrator/command/regist
 describe('command lines of registrator', () => {
   it.each([
     ['-ip 10.0.0.7 -internal etcd://a:1/x', '--ip 10.0.0.7 --internal etcd://a:1/x'],
-    ['-ttl=30 -ttl-refresh 10 -cleanup -resync 0 x', '--ttl 30 x'],
+    ['-ttl=30 -ttl-refresh 10 -cleanup -resync 0 x', '--ttl 30 --cleanup x'],
+    ['--cleanup=false --cleanup=true', '--cleanup'],
     ['--retry-attempts -1 -useIpFromLabel site.ip -tags a,b', '--address label:site.ip --tags a,b'],
     ['-explicit=false -deregister on-success', '--deregister on-success'],
     ['--ip 10.0.0.7 --ttl=30 --internal', '--ip 10.0.0.7 --ttl=30 --internal'],

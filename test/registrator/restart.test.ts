@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../client/index.ts';
 import { runRegistrator } from '../../registrator/cli.ts';
 import { freePort } from '../support/ports.ts';
-import { contents, type RunningStore, recordEvents, recordingLog, startStore } from './store.ts';
+import { contents, type RunningStore, recordingLog, startStore } from './store.ts';
 import { eventually } from './wait.ts';
 
 describe('an agent with a state directory', () => {
@@ -15,14 +15,12 @@ describe('an agent with a state directory', () => {
   let directory: string;
   let port: number;
   let stopAgent: ((signal: NodeJS.Signals) => Promise<number>) | undefined;
-  const watching = new AbortController();
 
   beforeAll(async () => {
     store = await startStore();
     client = new Client({ endpoints: [store.endpoint] });
   });
   afterAll(async () => {
-    watching.abort();
     client?.close();
     await store?.stop();
   });
@@ -75,15 +73,15 @@ describe('an agent with a state directory', () => {
     }
     await eventually('all are up', async () => (await registered()).length === 3);
     const checks = await ask('GET', '/v1/agent/checks');
-    const events = await recordEvents(client, '/catalog/', watching.signal);
+    const readRecords = async () => (await client.getPrefix('/catalog/')).kvs;
+    const records = await readRecords();
     const keys = await registered();
 
     expect(await stopAgent!('SIGUSR2')).toBe(0);
     await start();
     expect(await registered()).toEqual(keys);
     expect(JSON.parse(await ask('GET', '/v1/agent/checks'))).toEqual(JSON.parse(checks));
-    await eventually('all records are taken over', () => events.length >= 4);
-    expect(events.filter((event) => !/^put .*"state":"(up|maintenance)"/.test(event))).toEqual([]);
+    expect(await readRecords()).toEqual(records);
 
     await stopAgent!('SIGTERM');
     await start();

@@ -59,7 +59,10 @@ describe('a store with authentication', () => {
   it.each([
     [[], 'the cluster requires authentication; set --user NAME:PASSWORD, or --cert and --key'],
     [['--user', 'root:wrong'], 'authentication failed; check --user and --password'],
-    [['--user', 'guest:pw'], 'permission denied: grant the user a role with readwrite permission on the key prefix'],
+    [
+      ['--user', 'guest:pw'],
+      'permission denied: grant the user a role with readwrite permission on /services/ and /catalog/',
+    ],
   ])('with flags %j, the log explains why the store refuses the agent', async (flags, reason) => {
     const agent = run(['--endpoints', store.endpoint, ...flags]);
     await eventually('the reason', () => agent.log.reasons.includes(reason));

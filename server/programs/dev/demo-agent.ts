@@ -7,7 +7,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent.ts';
 import { sourcesOfApi } from '../../../registrator/command/api-flags.ts';
 import { openServers } from '../../../registrator/command/open-servers.ts';
-import { watchOverrides } from '../../../registrator/operate/overrides.ts';
+import { OverrideWatch } from '../../../registrator/operate/overrides.ts';
 import type { ServiceChange } from '../../../registrator/service.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
 
@@ -47,7 +47,7 @@ async function startWithOverrides(client: Client, settings: AgentOptions) {
     log: silentLogger,
   });
   const agent = await startAgent(settings, { client, reporter });
-  const overrides = watchOverrides(client, agent, silentLogger);
+  const overrides = new OverrideWatch(client, agent, silentLogger);
   const close = async (): Promise<void> => {
     await overrides.close();
     await agent.close();

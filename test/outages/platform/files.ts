@@ -19,6 +19,7 @@ const operations = {
   writeFile: (path: string, text: string) => void files.set(path, text),
   mkdir() {},
   rm: (path: string) => void files.delete(path),
+  unlink: (path: string) => void files.delete(path),
   rename(from: string, to: string) {
     files.set(to, read(from));
     files.delete(from);

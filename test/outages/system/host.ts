@@ -3,7 +3,7 @@ import { Client } from '../../../client/client.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { type StopPolicy, startAgent } from '../../../registrator/agent.ts';
 import { timedCheck } from '../../../registrator/health/definition.ts';
-import { watchOverrides } from '../../../registrator/operate/overrides.ts';
+import { OverrideWatch } from '../../../registrator/operate/overrides.ts';
 import type { Service } from '../../../registrator/service.ts';
 import type { Sink, Source } from '../../../registrator/source.ts';
 import { defaultLayouts } from '../../../registrator/write/layouts.ts';
@@ -81,10 +81,9 @@ export class Host {
       stateDir: `${SIMULATED_DIRECTORY}/${this.name}`,
       ttlSeconds: TTL_MS / 1_000,
       sources: [source],
-      overridden: true,
     };
     const agent = await startAgent(options, { client, log });
-    const overrides = watchOverrides(client, agent, log);
+    const overrides = new OverrideWatch(client, agent, log);
     this.#close = async (policy) => {
       await overrides.close();
       await agent.close(policy);
