@@ -120,6 +120,8 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   'server/member/start': [
+    'model/production-settings.ts',
+    'server/member/problems',
     'server/member/measurements',
     'server/storage/disk',
     'server/storage/etcd',
@@ -162,6 +164,7 @@ const allowed: Record<string, readonly string[]> = {
   'server/api/http': ['lib/flags', 'lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
   'server/api/monitoring': [
     'model/backup-report.ts',
+    'model/production-settings.ts',
     'lib/grpc/call',
     'server/api/rpc',
     'server/member/measurements',

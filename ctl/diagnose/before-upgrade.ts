@@ -8,8 +8,8 @@ export type Note = Omit<Finding, 'severity'> & { severity: Finding['severity'] |
 /** Entries that a member may lag behind without being late. */
 const LAG_MAX = 1_000;
 /** An older snapshot lacks too much of what would be lost. */
-const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
-const HOUR_MS = 60 * 60 * 1000;
+export const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
+export const HOUR_MS = 60 * 60 * 1000;
 
 export function beforeUpgrade(examination: Examination, nowMs: number = Date.now()): Note[] {
   const members = voters(examination);
@@ -88,7 +88,7 @@ function disks(examined: readonly Examined[]): Note[] {
 }
 
 function snapshot(examined: readonly Examined[], nowMs: number): Note[] {
-  const times = examined.flatMap(({ reserves }) => reserves?.snapshotAtMs ?? []);
+  const times = examined.flatMap(({ reserves }) => [reserves?.snapshotAtMs ?? [], reserves?.backupAtMs ?? []].flat());
   const newest = Math.max(0, ...times);
   const remedy = 'Run rosterctl snapshot save FILE.';
   if (times.length === 0)

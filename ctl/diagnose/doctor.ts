@@ -14,7 +14,13 @@ import { wrapped } from '../past/history-table.ts';
 import { beforeUpgrade, type Note } from './before-upgrade.ts';
 import { type Examination, type Examined, findings } from './findings.ts';
 import { examineNodes } from './fleet-trouble.ts';
-import { isRoster, readProblems, readReserves } from './problems.ts';
+import { isRoster, readProblems, readProductionSettings, readReserves } from './problems.ts';
+import { checkProduction, formatChecklist } from './production.ts';
+
+interface DoctorFlags {
+  readonly beforeUpgrade?: boolean;
+  readonly production?: boolean;
+}
 
 /** Reads per member; the fastest shows its distance. */
 const PROBES = 3;
@@ -27,14 +33,18 @@ export function addDoctorCommand(program: Command, context: Context): void {
     .command('doctor')
     .description('Diagnoses cluster problems and suggests fixes')
     .option('--before-upgrade', 'also check that the cluster is ready for a rolling upgrade')
+    .option(
+      '--production',
+      'also require authentication, TLS, separate peer trust, compaction, a recent backup and an odd number of voters',
+    )
     .addHelpText(
       'after',
       '\nExits with code 1 if there are errors, and 0 otherwise.\n\nExample:\n  $ rosterctl --endpoints a:2379 doctor',
     )
-    .action((flags: { beforeUpgrade?: boolean }) => doctor(context, flags.beforeUpgrade === true));
+    .action((flags: DoctorFlags) => doctor(context, flags));
 }
 
-async function doctor(context: Context, upgrade: boolean): Promise<void> {
+async function doctor(context: Context, { beforeUpgrade: upgrade, production }: DoctorFlags): Promise<void> {
   const { format, endpoints } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
   const members = await memberList(context);
@@ -43,7 +53,7 @@ async function doctor(context: Context, upgrade: boolean): Promise<void> {
   // them.
   const known = new Set(advertised.map(bare));
   const asked = [...endpoints.filter((endpoint) => !known.has(bare(endpoint))), ...new Set(advertised)];
-  const examined = await Promise.all(asked.map((endpoint) => examine(context, endpoint)));
+  const examined = dropAliases(await Promise.all(asked.map((endpoint) => examine(context, endpoint))));
   const examination = { members, examined, given: endpoints, certificate: ownCertificate(context) };
   const found: Note[] = [...findings(examination), ...(upgrade ? beforeUpgrade(examination) : [])];
   // Without a readable member, the findings above already say what is wrong.
@@ -51,9 +61,9 @@ async function doctor(context: Context, upgrade: boolean): Promise<void> {
     found.push(...(await examineNodes(context)));
   }
   const isWrong = found.some(({ severity }) => severity === 'wrong');
-  if (format === 'json') context.print(JSON.stringify(found));
+  const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];
+  if (format === 'json') context.print(JSON.stringify([...found, ...checklist]));
   else {
-    // Several endpoints can lead to one member, such as 127.0.0.1 and localhost.
     const reached = new Set(examined.flatMap(({ status }) => status?.header?.member_id ?? []));
     tell(context, found, reached.size, members.length);
     const older = examined.filter(({ problems }) => problems === 'older').map(({ endpoint }) => endpoint);
@@ -62,8 +72,29 @@ async function doctor(context: Context, upgrade: boolean): Promise<void> {
       context.print(`Skipped the ${what} for ${older.join(', ')}: they require a newer Roster version.`);
     }
     if (upgrade) context.print(isWrong ? NOT_READY : READY);
+    if (production) context.print(['', 'Production checklist:', ...formatChecklist(checklist)].join('\n'));
   }
-  if (isWrong) throw new CommandError('');
+  if (isWrong || checklist.some(({ result }) => result !== 'pass')) throw new CommandError('');
+}
+
+/**
+ * Several endpoints can lead to one member, such as 127.0.0.1 and localhost. Of those with the same outcome, keeps the
+ * last that served metrics, which is an advertised URL rather than a load balancer.
+ */
+function dropAliases(examined: readonly Examined[]): Examined[] {
+  const identify = ({ endpoint, status, readProblem }: Examined) =>
+    status?.header ? [status.header.cluster_id, status.header.member_id, readProblem === undefined].join() : endpoint;
+  const withMetrics = examined.filter(({ problems }) => problems !== undefined);
+  return [...new Map([...examined, ...withMetrics].map((one) => [identify(one), one])).values()];
+}
+
+async function readAuthStatus({ client, call }: Context): Promise<boolean | undefined> {
+  try {
+    return (await client.call(rpcs.authStatus, {}, call)).enabled;
+  } catch (error) {
+    if (error instanceof RosterError) return undefined;
+    throw error;
+  }
 }
 
 const bare = (endpoint: string): string => endpoint.replace(/^https?:\/\//, '').replace(/\/$/, '');
@@ -108,6 +139,7 @@ async function examine(context: Context, endpoint: string): Promise<Examined> {
   const metrics = await getText(context, endpoint, '/metrics').catch(() => '');
   const { roster } = examined.status;
   examined.problems = readProblems(metrics);
+  examined.settings = readProductionSettings(metrics);
   examined.reserves = readReserves(metrics);
   if (roster !== undefined) examined.release = `Roster ${roster.release}`;
   else if (isRoster(metrics)) examined.release = 'Roster 0.1.0';

@@ -2,6 +2,7 @@
 import type { AlarmMember, Member, StatusResponse } from '../../client/index.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { AlarmType } from '../../core/wire/messages.ts';
+import type { ProductionSettings } from '../../model/production-settings.ts';
 import { remedy } from '../hints.ts';
 import { humanBytes, shortHexId } from '../output/text.ts';
 import type { MemberProblem, MemberReserves } from './problems.ts';
@@ -23,6 +24,7 @@ export interface Examined {
   clockSkewMs?: number | undefined;
   /** What it says is wrong with itself; `older` and undefined: it does not tell. */
   problems?: readonly MemberProblem[] | 'older' | undefined;
+  settings?: Partial<ProductionSettings>;
   reserves?: MemberReserves | undefined;
 }
 

@@ -1,4 +1,5 @@
 /** Reads from /metrics what a member of Roster says of itself, and what is wrong with it (server/member/problems). */
+import { PRODUCTION_SETTING_METRIC, type ProductionSettings } from '../../model/production-settings.ts';
 
 export interface MemberProblem {
   readonly severity: 'wrong' | 'warning';
@@ -15,6 +16,11 @@ export function readProblems(metrics: string): readonly MemberProblem[] | 'older
   });
 }
 
+export function readProductionSettings(metrics: string): Partial<ProductionSettings> {
+  const lines = metrics.matchAll(new RegExp(`^${PRODUCTION_SETTING_METRIC}\\{(.*)\\} (\\d)$`, 'gm'));
+  return Object.fromEntries([...lines].map(([, labels, value]) => [labelsOf(labels!).name, value === '1']));
+}
+
 /** Whether these are metrics of Roster. */
 export function isRoster(metrics: string): boolean {
   return /^roster_store_/m.test(metrics);
@@ -28,6 +34,8 @@ export interface MemberReserves {
   readonly diskFreeBytes: number | undefined;
   /** When it last sent a snapshot to a client; 0: not since its start. */
   readonly snapshotAtMs: number | undefined;
+  /** When the last reported backup was saved; 0: never. */
+  readonly backupAtMs?: number | undefined;
 }
 
 export function readReserves(metrics: string): MemberReserves {
@@ -37,11 +45,13 @@ export function readReserves(metrics: string): MemberReserves {
   };
   const peers = metrics.matchAll(/^etcd_network_active_peers\{(.*)\} 1$/gm);
   const snapshotAt = number('roster_snapshot_sent_seconds');
+  const backupAt = number('roster_backup_saved_seconds');
   return {
     connected: new Set([...peers].map(([, labels]) => labelsOf(labels!).Remote ?? '')),
     databaseBytes: number('roster_db_file_bytes'),
     diskFreeBytes: number('roster_disk_free_bytes'),
     snapshotAtMs: snapshotAt === undefined ? undefined : snapshotAt * 1000,
+    backupAtMs: backupAt === undefined ? undefined : backupAt * 1000,
   };
 }
 

@@ -6,6 +6,7 @@
 import { Registry } from 'prom-client';
 import { GrpcStatus } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { PRODUCTION_SETTING_METRIC, type ProductionSettings } from '../../../model/production-settings.ts';
 import { FEATURE_GATES } from '../../config/feature-gates.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from '../../config/version.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
@@ -45,6 +46,7 @@ export interface MetricsSources {
   readonly measurements: Measurements;
   /** What is wrong with this member at present. */
   readonly problems: () => readonly Problem[];
+  readonly productionSettings: () => ProductionSettings;
   readonly certificates: () => readonly CertificateLife[];
   /** Free space on the disk of the database. */
   readonly diskFreeBytes: () => number;
@@ -175,14 +177,14 @@ function failedWrites(calls: RpcCounts): number {
 }
 
 /** `rosterctl doctor` reads these. The first one tells it that this member reports its problems. */
-function problemMetrics(
-  registry: Registry,
-  { problems, certificates }: Pick<MetricsSources, 'problems' | 'certificates'>,
-): void {
+function problemMetrics(registry: Registry, { problems, productionSettings, certificates }: MetricsSources): void {
   const { gauge } = plainMetrics(registry);
   gauge('roster_member_problems', 'Number of active problems on this member.', () => problems().length);
   gauge('roster_member_problem', 'Set to 1 for each active problem on this member.', () =>
     problems().map(({ name, severity, text, remedy }) => ({ labels: { name, severity, text, remedy }, value: 1 })),
+  );
+  gauge(PRODUCTION_SETTING_METRIC, 'Whether this member has each setting recommended for production.', () =>
+    Object.entries(productionSettings()).map(([name, isSet]) => ({ labels: { name }, value: Number(isSet) })),
   );
   gauge('roster_certificate_end_seconds', 'Expiration time of each TLS certificate in use, in Unix seconds.', () =>
     certificates().map(({ flag, toMs }) => ({ labels: { flag }, value: toMs / 1000 })),

@@ -6,7 +6,9 @@
 import type { Registry } from 'prom-client';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { toByteString } from '../../../core/util/bytes.ts';
 import { AlarmType } from '../../../core/wire/messages.ts';
+import { BACKUP_REPORT_KEY, readBackupReport } from '../../../model/backup-report.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { storeSize } from '../rpc/store-size.ts';
@@ -37,6 +39,11 @@ export function storeMetrics(
     'Unix time of the last completed snapshot download from this member. Resets to 0 on restart.',
     () => context.snapshots.sentAtMs / 1000,
   );
+  gauge('roster_backup_saved_seconds', 'Unix time of the last rosterctl backup --report, or 0.', () => {
+    const found = machine.store.range(BACKUP_REPORT_KEY, '');
+    const value = typeof found === 'string' ? undefined : found.kvs[0]?.value;
+    return ((value && readBackupReport(toByteString(value)))?.savedMs ?? 0) / 1000;
+  });
   counter('etcd_mvcc_put_total', 'Total number of puts seen by this member.', () => machine.store.changes.puts);
   counter(
     'etcd_mvcc_delete_total',

@@ -32,7 +32,7 @@ export function listensLocally(flags: ServeFlags): boolean {
   return [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].every((url) => !isReachable(url));
 }
 
-function isReachable(url: string): boolean {
+export function isReachable(url: string): boolean {
   return /^https?:/.test(url) && !LOOPBACK.test(url);
 }
 

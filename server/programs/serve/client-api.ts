@@ -11,6 +11,7 @@ import type { Peers } from '../../member/peer/peers.ts';
 import type { CertificateLife } from '../../member/problems/certificates.ts';
 import type { Problem } from '../../member/problems/problem.ts';
 import type { Storage } from '../../member/start/open-storage.ts';
+import { checkProductionSettings } from '../../member/start/production-settings.ts';
 import { listensLocally } from '../../member/start/start-warnings.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { clientApp, monitoringApp } from './http-apps.ts';
@@ -46,6 +47,7 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     grpcBytes: () => listeners.grpcBytes,
     measurements,
     problems: parts.problems,
+    productionSettings: () => checkProductionSettings(flags, parts.problems()),
     certificates: parts.certificates,
     diskFreeBytes: () => space.availableBytes,
     extensive: flags.metrics === 'extensive',
