@@ -69,7 +69,8 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await other.getByRole('button', { name: 'Watch', exact: true }).click();
     await mark(one);
     await mark(other);
-    await logout(one);
+    // A tab can show the form just before it reloads, when one of its requests is rejected first.
+    await Promise.all([one.waitForEvent('load'), other.waitForEvent('load'), logout(one)]);
     for (const tab of [one, other]) {
       await form(tab).waitFor();
       expect([await isMarked(tab), new URL(tab.url()).hash]).toEqual([false, '']);
