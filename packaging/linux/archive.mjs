@@ -10,6 +10,7 @@ const CONTENT = {
   'dist/man': 'man',
   'dist/completion': 'completion',
   'packaging/systemd': 'systemd',
+  'packaging/monitoring': 'monitoring',
   LICENSE: 'LICENSE',
   'README.md': 'README.md',
   'CHANGELOG.md': 'CHANGELOG.md',

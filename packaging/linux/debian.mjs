@@ -1,4 +1,4 @@
-/** The package for Debian and Ubuntu. Its settings are configuration files, so that an upgrade keeps what people changed. */
+/** The package for Debian and Ubuntu. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -21,12 +21,15 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const SCRIPTS = ['postinst', 'prerm', 'postrm'];
 /** By their places in the checkout. */
 const FILES = {
-  'packaging/systemd/default': 'etc/default',
+  'packaging/systemd/default': 'usr/share/roster/default',
+  'packaging/monitoring': 'usr/share/roster/monitoring',
+  'packaging/debian/lintian-overrides': 'usr/share/lintian/overrides/roster',
   'packaging/systemd/sysusers.d': 'usr/lib/sysusers.d',
   'dist/completion/bash': 'usr/share/bash-completion/completions',
   'dist/completion/zsh': 'usr/share/zsh/vendor-completions',
   'dist/completion/fish': 'usr/share/fish/vendor_completions.d',
-  LICENSE: 'usr/share/doc/roster/LICENSE',
+  docs: 'usr/share/doc/roster/docs',
+  'README.md': 'usr/share/doc/roster/README.md',
   'CHANGELOG.md': 'usr/share/doc/roster/CHANGELOG.md',
 };
 /** What the programs read by default. */
@@ -47,7 +50,8 @@ export function makeDebianPackage({ folder, file, version, arch, isFast }) {
     };
     cpSync(join(folder, 'roster'), place('usr/bin/roster'));
     symlinkSync('roster', join(work, 'usr/bin/rosterctl'));
-    cpSync(join(folder, 'licenses.txt'), place('usr/share/doc/roster/copyright'));
+    writeFileSync(place('usr/share/doc/roster/copyright'), formatCopyright(folder));
+    writeFileSync(place('usr/share/doc/roster/changelog.gz'), compress(formatChangelog(version)));
     // Slim images exclude /usr/share/doc.
     cpSync(join(folder, SBOM_FILE), place(`usr/share/roster/${SBOM_FILE}`));
     for (const [from, to] of Object.entries(FILES)) cpSync(join(root, from), place(to), { recursive: true });
@@ -55,7 +59,7 @@ export function makeDebianPackage({ folder, file, version, arch, isFast }) {
     for (const name of ['.service', '.timer'].flatMap((suffix) => namesIn('packaging/systemd', suffix)))
       cpSync(join(root, 'packaging/systemd', name), place(`usr/lib/systemd/system/${name}`));
     for (const name of namesIn('dist/man', '.1'))
-      writeFileSync(place(`usr/share/man/man1/${name}.gz`), gzipSync(readFileSync(join(root, 'dist/man', name))));
+      writeFileSync(place(`usr/share/man/man1/${name}.gz`), compress(readFileSync(join(root, 'dist/man', name))));
     setModes(work);
     writeControl(work, { version, arch });
     const compression = isFast ? ['-Zzstd', '-z1'] : [];
@@ -65,6 +69,22 @@ export function makeDebianPackage({ folder, file, version, arch, isFast }) {
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
+}
+
+/** Debian policy requires maximum compression. */
+const compress = (content) => gzipSync(content, { level: 9 });
+
+/** Debian policy refers to the system's copy of the Apache license instead of repeating it. */
+function formatCopyright(folder) {
+  const apache = /Apache License\s+Version 2\.0, January 2004[\s\S]{8000,12000}?END OF TERMS AND CONDITIONS/g;
+  const text = [join(root, 'LICENSE'), join(folder, 'licenses.txt')].map((path) => readFileSync(path, 'utf8'));
+  return text.join('\n').replace(apache, 'Apache License 2.0: see /usr/share/common-licenses/Apache-2.0');
+}
+
+function formatChangelog(version) {
+  const [, maintainer] = /^Maintainer: (.*)$/m.exec(readFileSync(join(root, 'packaging/debian/control'), 'utf8'));
+  const date = new Date(process.env.SOURCE_DATE_EPOCH * 1000 || Date.now()).toUTCString().replace('GMT', '+0000');
+  return `roster (${version}) stable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- ${maintainer}  ${date}\n`;
 }
 
 const namesIn = (path, suffix) => readdirSync(join(root, path)).filter((name) => name.endsWith(suffix));
@@ -89,8 +109,9 @@ function writeControl(work, { version, arch }) {
     join(folder, 'control'),
     control.replace(/\$\{([A-Z]+)\}/g, (_, name) => values[name]),
   );
-  const settings = readdirSync(join(work, 'etc/default')).map((name) => `/etc/default/${name}\n`);
-  writeFileSync(join(folder, 'conffiles'), settings.join(''));
+  const checksums = 'find usr -type f -print0 | sort -z | xargs -0 md5sum';
+  writeFileSync(join(folder, 'md5sums'), execFileSync('sh', ['-c', checksums], { cwd: work }));
+  chmodSync(join(folder, 'md5sums'), 0o644);
   for (const name of SCRIPTS) {
     cpSync(join(root, 'packaging/debian', name), join(folder, name));
     chmodSync(join(folder, name), 0o755);

@@ -23,6 +23,18 @@ groups:
         annotations:
           summary: A member's data differs from the majority
           description: The cluster is rejecting writes. Follow the recovery guide in the Roster manual.
+      # Without `rosterctl backup --report`, this falls back to snapshot downloads, which members forget on restart.
+      - alert: RosterBackupOld
+        expr: >-
+          time() - (
+            max by (job) (roster_backup_saved_seconds > 0)
+            or max by (job) (max_over_time(roster_snapshot_sent_seconds[1d]))
+          ) > 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.job }} cluster has no backup from the last 24 hours
+          description: Check that roster-backup.timer is enabled, and run `journalctl -u roster-backup` to see errors.
       - alert: RosterRegistratorOffline
         expr: roster_registrator_store_up == 0
         for: 2m

@@ -54,6 +54,7 @@ function makeCgroups(name: string): string[] {
 }
 
 export class BootedSystemd {
+  static #count = 0;
   readonly #unshare: ChildProcess;
   readonly #cgroups: readonly string[];
 
@@ -71,7 +72,7 @@ export class BootedSystemd {
 
   /** `root` is that of this machine, or a folder with another system. */
   static async boot(program: string, root = '/'): Promise<BootedSystemd> {
-    const cgroups = makeCgroups(`roster-test-${process.pid}`);
+    const cgroups = makeCgroups(`roster-test-${process.pid}-${++BootedSystemd.#count}`);
     const enter = cgroups.map((folder) => `echo $$ > ${folder}/cgroup.procs`).join('; ');
     const namespaces = ['--mount', '--pid', '--fork', '--kill-child', '--uts', '--ipc', '--net', '--cgroup'];
     const command = `${enter}; exec unshare ${namespaces.join(' ')} bash -c "$0" bash "$1" "$2"`;
@@ -79,22 +80,14 @@ export class BootedSystemd {
     return new BootedSystemd(unshare, cgroups);
   }
 
+  /** The process ID of systemd, as seen from outside. */
+  get pid(): number {
+    return childOf(this.#unshare.pid!);
+  }
+
   /** Runs a shell script there. Resolves with its output, and rejects if it fails. */
   async run(script: string): Promise<string> {
-    const args = [
-      '-t',
-      `${childOf(this.#unshare.pid!)}`,
-      '-a',
-      '-r',
-      '-w',
-      'env',
-      '-i',
-      `PATH=${PATH}`,
-      'sh',
-      '-e',
-      '-c',
-      script,
-    ];
+    const args = ['-t', `${this.pid}`, '-a', '-r', '-w', 'env', '-i', `PATH=${PATH}`, 'sh', '-e', '-c', script];
     return (await promisify(execFile)('nsenter', args)).stdout;
   }
 
@@ -102,7 +95,7 @@ export class BootedSystemd {
     const gone = new Promise((resolve) => this.#unshare.once('exit', resolve));
     if (this.#unshare.exitCode === null) {
       // Its end is that of all its processes, for which `unshare` waits.
-      process.kill(childOf(this.#unshare.pid!), 'SIGKILL');
+      process.kill(this.pid, 'SIGKILL');
       await gone;
     }
     for (const folder of this.#cgroups)

@@ -1,11 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findExecutable, release } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
+import { requirePeers } from '../support/peers.ts';
+import { TIER } from '../support/tier.ts';
 import { BootedSystemd } from './booted.ts';
+import { debianPackage } from './debian-package.ts';
 
 const SOON = { timeout: 60_000 };
 
@@ -22,18 +25,26 @@ function makeNewer(file: string, newer: string): void {
   rmSync(content, { recursive: true });
 }
 
+// lintian needs most of a minute to scan the executable.
+it.skipIf(TIER !== 'soak' || !findExecutable())('the package passes lintian', { timeout: 900_000 }, (context) => {
+  const { lintian } = requirePeers(context, 'lintian');
+  // It rejects the zstd compression of `--fast`.
+  const flags = ['--fail-on', 'error', '--suppress-tags', 'malformed-deb-archive'];
+  const { status, stdout } = spawnSync(lintian, [...flags, debianPackage()], { encoding: 'utf8' });
+  expect(status, stdout).toBe(0);
+});
+
 describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
   let folder = '';
   let systemd: BootedSystemd;
   const run = (script: string) => systemd.run(script);
+  const pid = () => run('systemctl show --property MainPID --value roster');
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'roster-debian-'));
     const files = join(folder, 'files');
-    const found = readdirSync(dirname(release)).find((name) =>
-      name.endsWith(process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb'),
-    );
-    cpSync(join(dirname(release), found!), join(files, 'roster.deb'));
+    cpSync(debianPackage(), join(files, 'roster.deb'));
     makeNewer(join(files, 'roster.deb'), join(files, 'newer.deb'));
+    writeFileSync(join(files, 'forbid'), '#!/bin/sh\nexit 101\n', { mode: 0o755 });
     for (const path of [folder, files]) chmodSync(path, 0o755);
     systemd = await BootedSystemd.boot(files, root);
   });
@@ -64,10 +75,58 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     );
   });
 
+  it('installs private settings, the manual, the alert rules and the dashboard', async () => {
+    expect(await run('stat --format "%U %a" /etc/default/roster*')).toBe('root 600\n'.repeat(4));
+    await run(
+      'cd /usr/share; ls doc/roster/docs/backup.md roster/monitoring/roster-rules.yaml roster/monitoring/*.json',
+    );
+  });
+
+  it('saves, prunes and reports backups, also after root has used the directory', async () => {
+    await run('rosterctl backup /var/backups/roster && rosterctl put /b banana');
+    await run('echo BACKUP_FLAGS=--keep 1 >> /etc/default/roster-backup && systemctl start roster-backup');
+    expect(await run('stat --format "%U %a" /var/backups/roster/*.db')).toBe('roster 600\n');
+    expect(await run('rosterctl doctor --production || true')).toMatch(/pass +Recent backup/);
+    await run('systemctl enable --now roster-backup.timer');
+    expect(await run('systemctl list-timers --no-legend roster-backup.timer')).toMatch(/left.*roster-backup.service/);
+  });
+
+  it('finishes booting without a cluster, and restarts a member until its address exists', async () => {
+    await run(`echo ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380 > /etc/default/roster
+      echo REGISTRATOR_FLAGS=--no-docker --files /etc/roster/services.d > /etc/default/roster-registrator
+      echo '{{getv "/a"}}' > /etc/confd/templates/a
+      printf '[template]\\nsrc = "a"\\ndest = "/run/a"\\nkeys = ["/a"]' > /etc/confd/conf.d/a.toml
+      systemctl stop roster
+      systemctl enable roster-registrator roster-confd
+      timeout 60 systemctl start multi-user.target`);
+    const show = (property: string) => run(`systemctl show --property ${property} --value roster`);
+    await expect.poll(() => show('NRestarts').then(Number), SOON).toBeGreaterThan(0);
+    expect(await show('StartLimitIntervalUSec')).toBe('0\n');
+    await run(': > /etc/default/roster');
+    await expect.poll(() => run('systemctl is-active roster roster-confd'), SOON).toBe('active\nactive\n');
+    // This system has no /bin/kill.
+    await run('systemctl reload roster-confd');
+  });
+
+  it('restores a backup as root', async () => {
+    await run(`systemctl stop roster-confd roster-registrator roster
+      rm -r /var/lib/roster/*
+      rosterctl snapshot restore /var/backups/roster --data-dir /var/lib/roster
+      systemctl start roster`);
+    expect(await run('rosterctl get /b')).toBe('/b\nbanana\n');
+  });
+
+  it('restarts nothing if policy-rc.d forbids it', async () => {
+    const before = await pid();
+    await run(`ln -s /opt/program/forbid /usr/sbin/policy-rc.d
+      /var/lib/dpkg/info/roster.postinst configure 0.2.0
+      rm /usr/sbin/policy-rc.d`);
+    expect(await pid()).toBe(before);
+  });
+
   it('goes on with the new program after an upgrade, with all settings and data', async () => {
     const settings = 'ETCD_NAME=changed\nETCD_AUTO_COMPACTION_RETENTION=24\n';
     await run(`printf '${settings}' > /etc/default/roster`);
-    const pid = () => run('systemctl show --property MainPID --value roster');
     const before = await pid();
     await run('dpkg --install /opt/program/newer.deb');
     expect(await run('cat /etc/default/roster')).toBe(settings);
@@ -79,11 +138,15 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
   it('leaves the settings when it is removed, and only the data when it is purged', async () => {
     await run('dpkg --remove roster');
     expect(await run('ls /usr/bin/roster* /usr/lib/systemd/system/roster* 2>/dev/null || true')).toBe('');
-    expect(await run('systemctl list-units --all --plain --no-legend "roster*"')).toBe('');
-    expect(await run('find /etc/systemd -name "roster*"')).toBe('');
+    expect(await run('systemctl list-units --state active --plain --no-legend "roster*"')).toBe('');
+    expect(await run('find /etc/systemd -name "roster*"')).toContain('multi-user.target.wants/roster.service');
     expect(await run('cat /etc/default/roster')).toContain('changed');
     expect(await run('dpkg --purge roster')).toContain('Keeping the Roster data in /var/lib/roster.');
-    expect(await run('find / -xdev -name "*roster*" -not -path "/var/lib/roster*" -not -path "/proc/*"')).toBe('');
+    expect(
+      await run(
+        'find / -xdev -name "*roster*" -not -path "/var/lib/roster*" -not -path "/var/backups/roster" -not -path "/proc/*"',
+      ),
+    ).toBe('');
     expect(await run('ls /var/lib/roster')).toContain('member');
   });
 });

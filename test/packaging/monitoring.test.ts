@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -60,7 +60,39 @@ describe('the alert rules and the dashboard', () => {
   it('are valid for Prometheus', (context) => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(execFileSync(promtool, ['check', 'rules', `${FOLDER}roster-rules.yaml`], { encoding: 'utf8' })).toContain(
-      'SUCCESS: 11 rules found',
+      'SUCCESS: 12 rules found',
     );
+  });
+
+  it('alert on an old backup, but not after a restart', (context) => {
+    const { promtool } = requirePeers(context, 'promtool');
+    const scenario = (name: string, saved: string, sent: string, alerts: number) => ({
+      name,
+      interval: '5m',
+      input_series: [
+        { series: 'roster_backup_saved_seconds{job="etcd"}', values: saved },
+        { series: 'roster_snapshot_sent_seconds{job="etcd"}', values: sent },
+      ],
+      promql_expr_test: [
+        {
+          expr: 'count(ALERTS{alertname="RosterBackupOld",alertstate="firing"}) or vector(0)',
+          eval_time: '30h',
+          exp_samples: [{ labels: '{}', value: alerts }],
+        },
+      ],
+    });
+    const [never, current] = ['0+0x360', '0+300x360'];
+    const tests = [
+      scenario('no backup', never, never, 1),
+      scenario('reported', current, never, 0),
+      scenario('downloaded but no longer stored', '1+0x360', current, 1),
+      scenario('downloaded before a restart', never, '0+300x300 0+0x60', 0),
+    ];
+    const file = join(folder, 'rule-tests');
+    writeFileSync(
+      file,
+      JSON.stringify({ rule_files: [`${FOLDER}roster-rules.yaml`], evaluation_interval: '5m', tests }),
+    );
+    execFileSync(promtool, ['test', 'rules', file]);
   });
 });

@@ -25,6 +25,7 @@ const packages = {
   'systemd-analyze': 'systemd',
   'systemd-sysusers': 'systemd',
   'systemd-tmpfiles': 'systemd',
+  lintian: 'lintian',
   mandoc: 'mandoc',
 } as const;
 /** Programs that Debian does not have, with the way to install them. Their tests are optional everywhere. */
