@@ -1,25 +1,17 @@
-import { readFileSync } from 'node:fs';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { listGrants } from '../../model/access/presets.ts';
 import { TestMember } from '../auth/member.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium } from './chromium.ts';
 
-/** The console follows rosterctl's rules, for a user with only the manual's Publisher grants. Each test continues the last. */
+/** The console follows rosterctl's rules, for a user with only the publisher preset. Each test continues the last. */
 
 const path = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 const PREFIX = '/config/web/';
 const SCHEMA = `/_roster/schemas/${PREFIX}`;
-
-function readPublisherGrants(): [prefix: string, access: string][] {
-  const [, table = ''] = readFileSync('docs/keys.md', 'utf8').split('## Permissions for one configuration');
-  return [...table.matchAll(/^\| `(.+?)` .*\| (read|readwrite) +\|$/gm)].map(([, prefix, access]) => [
-    prefix!,
-    access!,
-  ]);
-}
 
 describe.skipIf(path === undefined)('a publisher of one configuration', () => {
   let member: TestMember;
@@ -56,7 +48,7 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
       await put(`/_roster/subscribers//config/${team}/${team}-1`, { runs: 1, labels: {}, process: '1', node: 'a' });
     }
     await ctl('role', 'add', 'web');
-    for (const [prefix, access] of readPublisherGrants())
+    for (const { prefix, access } of listGrants('publisher', { prefix: [PREFIX], service: [] }))
       await ctl('role', 'grant-permission', 'web', access, prefix, '--prefix');
     for (const [name, role] of [
       ['root', 'root'],

@@ -1,7 +1,8 @@
 /** The service and node commands on Roster and etcd, where every user has only the permissions that docs/keys.md lists. */
-import { readFileSync } from 'node:fs';
+
 import { createServer } from 'node:net';
 import { describe, type ExpectStatic, it } from 'vitest';
+import { listGrants, type Preset } from '../../model/access/presets.ts';
 import { type Store, stores } from '../ctl/stores.ts';
 import { eventually } from '../registrator/wait.ts';
 import { freePort } from '../support/ports.ts';
@@ -9,17 +10,16 @@ import { processKeys } from './keys.ts';
 import { Site } from './site.ts';
 
 const ROOT = 'root:pw';
-const TITLES = { agent: 'Agent', renderer: 'Renderer', operator: '`rosterctl service` and `node`' };
-const manual = readFileSync(new URL('../../docs/keys.md', import.meta.url), 'utf8').replaceAll('\n  ', ' ');
 
-function documentedGrants(title: string): string[] {
-  const [sentence] = manual.split(`- **${title}**: `)[1]!.split(/\.\s/);
-  return sentence!.split('; ').flatMap((clause) => {
-    const own = [...clause.matchAll(/`(\w+\/)`/g)].map(([, prefix]) => `/_roster/${prefix}`);
-    const layouts = /each (?:layout|entry)/.test(clause) ? ['/services', '/catalog'] : [];
-    return [...own, ...layouts].map((prefix) => `${clause.split(' ')[0]} ${prefix}`);
-  });
-}
+const grantsOf = (preset: Preset) => listGrants(preset).map(({ access, prefix }) => `${access} ${prefix}`);
+const GRANTS = {
+  agent: grantsOf('agent'),
+  renderer: grantsOf('renderer'),
+  operator: [
+    ...grantsOf('viewer'),
+    ...['overrides', 'drains', 'holds', 'nodes'].map((name) => `readwrite /_roster/${name}/`),
+  ],
+};
 
 async function addUser(site: Site, name: string, grants: readonly string[]): Promise<string> {
   const lines = [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`];
@@ -37,12 +37,12 @@ async function withSite(start: () => Promise<Store>, run: (site: Site) => Promis
   try {
     const users: Site['users'] = {};
     for (const role of ['agent', 'renderer', 'operator'] as const) {
-      users[role] = await addUser(site, role, documentedGrants(TITLES[role]));
+      users[role] = await addUser(site, role, GRANTS[role]);
     }
     await addUser(
       site,
       'old',
-      documentedGrants(TITLES.agent).filter((grant) => !grant.includes('nodes')),
+      GRANTS.agent.filter((grant) => !grant.includes('nodes')),
     );
     await addUser(site, 'root', []);
     await site.ctl('auth enable');

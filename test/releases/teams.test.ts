@@ -1,7 +1,8 @@
-/** Two teams with the grants from the table in docs/keys.md. */
-import { readFileSync } from 'node:fs';
+/** Two teams whose users have role presets. */
+
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type RosterClient } from '../../client/index.ts';
+import { listGrants } from '../../model/access/presets.ts';
 import { type Store, stores } from '../ctl/stores.ts';
 import { Site } from '../fleet/site.ts';
 
@@ -9,18 +10,10 @@ const ROOT = 'root:pw';
 const ROLES = ['application', 'renderer', 'publisher'] as const;
 /** One name begins with the other. */
 const TEAMS = ['web', 'web-admin'] as const;
-const table = readFileSync(new URL('../../docs/keys.md', import.meta.url), 'utf8')
-  .split('## Permissions for one configuration')[1]!
-  .split('\n')
-  .filter((line) => line.startsWith('| `'))
-  .map((line) =>
-    line
-      .split('|')
-      .slice(1)
-      .map((cell) => cell.trim().replaceAll('`', '')),
-  );
 const prefixesOf = (team: string) =>
-  table.map(([prefix]) => prefix!.replace('/web/', `/${team}/`).replace('HOST', `${team}-host`));
+  ROLES.flatMap((role) => listGrants(role, { prefix: [`/config/${team}/`], service: [], node: [`${team}-host`] }))
+    .map(({ prefix }) => prefix)
+    .filter((prefix, i, all) => prefix.includes(team) && all.indexOf(prefix) === i);
 
 describe.each(stores)('two teams on %s', (kind, start) => {
   let store: Store;
@@ -45,11 +38,9 @@ describe.each(stores)('two teams on %s', (kind, start) => {
       for (const grant of grants) await succeed(`role grant-permission --prefix ${name} ${grant}`);
     };
     for (const team of TEAMS) {
-      for (const [column, role] of ROLES.entries()) {
-        const grants = prefixesOf(team).flatMap((prefix, row) =>
-          table[row]![column + 1] ? `${table[row]![column + 1]} ${prefix}` : [],
-        );
-        await addUser(`${team}-${role}`, grants);
+      for (const role of ROLES) {
+        const node = role === 'renderer' ? ` --node ${team}-host` : '';
+        await succeed(`user add ${team}-${role}:pw --preset ${role} --prefix /config/${team}${node}`);
       }
     }
     const broad = [
@@ -115,7 +106,7 @@ describe.each(stores)('two teams on %s', (kind, start) => {
   it('denies every read and write across teams, through every interface', async () => {
     const { stdout } = await site.ctl('get --prefix / --keys-only', {}, ROOT);
     const keys = stdout.split('\n').filter(Boolean);
-    // The table covers every key that the teams have written.
+    // The presets cover every key that the teams have written.
     expect(keys.filter((key) => !TEAMS.flatMap(prefixesOf).some((prefix) => key.startsWith(prefix)))).toEqual([]);
     for (const [team, other] of [TEAMS, TEAMS.toReversed()]) {
       const foreign = prefixesOf(other!).map((prefix) => keys.find((key) => key.startsWith(prefix))!);
