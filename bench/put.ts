@@ -22,6 +22,7 @@ const help = `npm run bench -- put [options]
   --rate 2000            an open loop with this many puts a second, instead of as many as possible
   --seconds 5            length of one run
   --rounds 5             runs of each server, alternating
+  --cold                 skip the warm-up, and print every round
   --folder DIR           folder for the data directories (default: the system's temporary folder)
   --before DIR           compare with another built checkout instead of etcd, such as one of the last release
   --schemas 0,1,1000     numbers of schemas, one run for each; the keys are /config/web/key-N
@@ -38,6 +39,7 @@ export async function benchPut(args: string[]): Promise<void> {
       rate: { type: 'string' },
       seconds: { type: 'string', default: '5' },
       rounds: { type: 'string', default: '5' },
+      cold: { type: 'boolean', default: false },
       folder: { type: 'string' },
       before: { type: 'string' },
       schemas: { type: 'string' },
@@ -49,7 +51,7 @@ export async function benchPut(args: string[]): Promise<void> {
   if (values.help) return console.log(help);
   if (values.target !== 'members' && values.target !== 'leader')
     throw new Error(`--target must be members or leader\n${help}`);
-  const { before, folder } = values;
+  const { before, folder, cold } = values;
   const compared = before === undefined ? serverNames : (['before', 'roster'] as const);
   const names = compared.filter((name) => values.only === undefined || values.only === name);
   const nodes = Number(values.nodes);
@@ -61,11 +63,12 @@ export async function benchPut(args: string[]): Promise<void> {
     }
     console.log(
       `put, beside ${before ?? `etcd ${etcdVersion()}`}, ${VALUE_BYTES}-byte values, ${KEY_SPACE} keys, ${nodeText(nodes, values.target)}, ` +
-        `${values.rounds} rounds of ${values.seconds} s each, in turn, after ${WARM_UP.seconds} s of ${WARM_UP.clients} clients\n`,
+        `${values.rounds} rounds of ${values.seconds} s each, in turn, ` +
+        (cold ? 'without a warm-up\n' : `after ${WARM_UP.seconds} s of ${WARM_UP.clients} clients\n`),
     );
-    for (const cluster of clusters) await warmUp(cluster);
+    if (!cold) for (const cluster of clusters) await warmUp(cluster);
     const kind = values.schemas === undefined ? randomPuts : randomPutsBelow(CONFIGURATION);
-    const rounds: Rounds = { count: Number(values.rounds), seconds: Number(values.seconds), kind };
+    const rounds: Rounds = { count: Number(values.rounds), seconds: Number(values.seconds), kind, cold };
     if (values.rate !== undefined) rounds.perSecond = Number(values.rate);
     for (const schemas of values.schemas?.split(',').map(Number) ?? [undefined]) {
       if (schemas !== undefined) await setSchemas(clusters, schemas, values.checked);
@@ -106,6 +109,7 @@ interface Rounds {
   count: number;
   seconds: number;
   kind: CallKind;
+  cold: boolean;
   /** Makes an open loop. */
   perSecond?: number;
 }
@@ -116,7 +120,7 @@ async function compare(
   clusters: readonly ClusterUnderTest[],
   target: 'members' | 'leader',
   clients: number,
-  { count, seconds: length, kind, ...pace }: Rounds,
+  { count, seconds: length, kind, cold, ...pace }: Rounds,
 ): Promise<Results> {
   const results = new Map<string, Run[]>(clusters.map(({ name }) => [name, []]));
   const load = async (cluster: ClusterUnderTest, seconds: number): Promise<Run> => {
@@ -132,9 +136,11 @@ async function compare(
     const cpuSeconds = (await clusterCpuSeconds(cluster)) - before;
     return { ...result, cpuMicrosPerPut: (cpuSeconds * 1e6) / result.latencyMs.count };
   };
-  for (const cluster of clusters) await load(cluster, Math.min(2, length));
+  if (!cold) for (const cluster of clusters) await load(cluster, Math.min(2, length));
   for (let round = 0; round < count; round++) {
     for (const cluster of clusters) results.get(cluster.name)!.push(await load(cluster, length));
+    const rates = [...results].map(([name, runs]) => `${name} ${runs[round]!.perSecond.toFixed(0)}/s`);
+    if (cold) console.log(`round ${round + 1}: ${rates.join(', ')}`);
   }
   return results;
 }

@@ -4,7 +4,16 @@
  */
 import { parseArgs } from 'node:util';
 import { type Measurement, type Results, thisMachine, work } from './measurement.ts';
-import { failures, generatorTable, goalTable, machineLine, rateTable, short } from './report/tables.ts';
+import {
+  calmTable,
+  failures,
+  generatorTable,
+  goalTable,
+  machineLine,
+  rateTable,
+  short,
+  sizeTable,
+} from './report/tables.ts';
 import { RESULTS_FOLDER, saveResults } from './results.ts';
 import { type ServerName, serverNames } from './servers.ts';
 import { calmSection } from './workloads/calm.ts';
@@ -94,7 +103,7 @@ export async function benchTable(args: string[]): Promise<void> {
   const compared = before === undefined ? serverNames : (['before', 'roster'] as const);
   const servers = compared.filter((name) => values.only === undefined || values.only === name);
   const results = await runSections(chosen, scale, servers, { quick, folder, before });
-  if (before !== undefined) return console.log(`\nCells show before / now.\n\n${rateTable(results.measurements)}`);
+  if (before !== undefined) return printComparison(results);
   const path = await saveResults(results, values.out);
   tell(results, path);
 }
@@ -145,13 +154,23 @@ function line({ server, figures, error }: Measurement): string {
   return `${name} ${said.join('  ')}`;
 }
 
+function printFailures(measurements: readonly Measurement[]): void {
+  const failed = failures(measurements);
+  if (failed.length > 0) console.log(`Failures:\n${failed.map((text) => `- ${text}`).join('\n')}\n`);
+}
+
+function printComparison({ measurements }: Results): void {
+  console.log('\nCells show before / now.\n');
+  for (const format of [rateTable, sizeTable, calmTable]) console.log(`${format(measurements)}\n`);
+  printFailures(measurements);
+}
+
 function tell(results: Results, path: string): void {
   const { measurements } = results;
   console.log(`\n${machineLine(results)}\n`);
   console.log(`${goalTable(measurements)}\n`);
   console.log(`The load generator alone:\n\n${generatorTable(measurements)}\n`);
-  const failed = failures(measurements);
-  if (failed.length > 0) console.log(`Failures:\n${failed.map((text) => `- ${text}`).join('\n')}\n`);
+  printFailures(measurements);
   console.log(
     `saved as ${path}; npm run bench -- report ${path} writes bench/README.md and docs/performance.md from it`,
   );

@@ -28,12 +28,12 @@ export interface RendererSide {
 /** One connection for each template, and some for the puts. */
 const CONSUL_CONNECTIONS_MAX = 100_000;
 
-export function rosterSide(flags: readonly string[]): RendererSide {
+export function rosterSide(): RendererSide {
   return {
-    name: ['Roster', ...flags].join(' '),
+    name: 'Roster',
     startStore: startRosterStore,
     configure: writeConfdFolder,
-    start: (folder, endpoint) => startRoster(['confd', ...confdFlags(folder, endpoint), ...flags]),
+    start: (folder, endpoint) => startRoster(['confd', ...confdFlags(folder, endpoint)]),
   };
 }
 

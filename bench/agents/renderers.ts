@@ -42,7 +42,7 @@ export async function benchRenderers(args: string[]): Promise<void> {
   });
   if (values.help) return console.log(help);
   const { confd, 'consul-template': consulTemplate } = values;
-  const sides = [rosterSide([]), rosterSide(['--wait', '0'])];
+  const sides = [rosterSide()];
   if (confd !== undefined) sides.push(confdSide(confd));
   if (consulTemplate !== undefined) sides.push(consulTemplateSide(consulTemplate, values.consul));
   const rows: string[][] = [];
