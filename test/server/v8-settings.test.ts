@@ -3,22 +3,17 @@ import { describe, expect, it } from 'vitest';
 import { v8Flags } from '../../server/programs/v8-settings.ts';
 
 describe('the settings of V8', () => {
-  it('are known to this Node.js, and can be changed while it runs', () => {
-    const flags = [false, true, false].flatMap((isBusy) => v8Flags([], isBusy));
+  it('are known to this Node.js, and can be set after it has started', () => {
+    const flags = v8Flags([]);
     const program = `for (const flag of ${JSON.stringify(flags)}) v8.setFlagsFromString(flag); gc()`;
     const { status, stderr } = spawnSync(process.execPath, ['--expose-gc', '-e', program], { encoding: 'utf8' });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
 
   it('leave alone what the operator has set', () => {
-    const flags = v8Flags(['--minor-gc-task-trigger=50', '--heap_growing_percent=20'], false).join(' ');
+    const flags = v8Flags(['--minor-gc-task-trigger=50', '--heap_growing_percent=20']).join(' ');
     expect(flags).toContain('--no-parallel-scavenge');
     expect(flags).not.toMatch(/minor-gc|heap-growing/);
-    expect(v8Flags(['--parallel-scavenge'], false)).not.toContain('--no-parallel-scavenge');
-  });
-
-  it('collect the young generation early only while the load is calm', () => {
-    expect(v8Flags([], false)).toContain('--minor-gc-task-trigger=15');
-    expect(v8Flags([], true)).toContain('--minor-gc-task-trigger=80');
+    expect(v8Flags(['--parallel-scavenge'])).not.toContain('--no-parallel-scavenge');
   });
 });
