@@ -41,15 +41,12 @@ function sameValue(a: KeyValueText | undefined, b: KeyValueText): boolean {
  * `..` segment.
  */
 function segmentsOf(key: string): string[] | undefined {
-  if (!key.startsWith('/') || key.length === 1) return undefined;
-  const segments = key.slice(1).split('/');
-  for (const segment of segments) if (segment === '' || segment === '.' || segment === '..') return undefined;
-  return segments;
+  return isCleanKey(key) ? key.slice(1).split('/') : undefined;
 }
 
 /** Returns whether a key is a clean absolute path. The tree does not store others (`/a//b`, `/a/`, `/a/../b`, `a`). */
 export function isCleanKey(key: string): boolean {
-  return segmentsOf(key) !== undefined;
+  return key.startsWith('/') && !/\/\.{0,2}(?:\/|$)/.test(key);
 }
 
 function newNode(parent: Node | undefined, name: string): Node {

@@ -2,6 +2,7 @@
  * The renderer's tree of keys, fed by one mirror per range. All keys of a snapshot are at the same revision of the store,
  * although the watches of the ranges advance independently.
  */
+import type { EtcdClient } from '../../client/api.ts';
 import { isDenial } from '../../client/denial.ts';
 import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
 import { describeHolds, type HoldStatus } from '../../client/holds/report.ts';
@@ -30,6 +31,7 @@ import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
 import { findDirectoryScopes } from './narrow-scopes.ts';
 import { RetainedKeys } from './retained-keys.ts';
 import { inScope, mergeScopes, rangesWith, type ScopeRange } from './scope.ts';
+import { listSmallRanges } from './small-ranges.ts';
 import { type Overlay, StoredKeys } from './stored-keys.ts';
 
 /** Limit on the ranges that are listed concurrently. */
@@ -42,6 +44,8 @@ export const FENCES_MAX = 8;
 export const FENCE_PAUSE_MS = 50;
 
 const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; list more specific prefixes in `keys` to load fewer';
+
+type ListingClient = MirrorClient & Pick<EtcdClient, 'txn'>;
 
 interface MirrorRange extends ScopeRange {
   /** The tree includes all changes of the range up to this revision. */
@@ -84,7 +88,7 @@ export interface MirrorOptions {
 export class Mirror implements KeySource {
   readonly tree = new KeyTree();
   readonly #stored = new StoredKeys(this.tree);
-  readonly #client: MirrorClient;
+  readonly #client: ListingClient;
   readonly #log: Logger;
   readonly tracker: FreshnessTracker;
   readonly #retained: RetainedKeys;
@@ -100,7 +104,7 @@ export class Mirror implements KeySource {
   #scopes: readonly string[] = [];
   readonly #directoryScopes = new Set<string>();
 
-  constructor(client: MirrorClient, log: Logger, options: MirrorOptions) {
+  constructor(client: ListingClient, log: Logger, options: MirrorOptions) {
     this.#manyKeys = options.manyKeys ?? MANY_KEYS;
     this.#client = client;
     this.#log = log;
@@ -379,7 +383,9 @@ export class Mirror implements KeySource {
     while (lists.length < ranges.length) {
       // The first list chooses the revision for the others.
       const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : LISTS_AT_ONCE));
-      lists.push(...(await Promise.all(next.map((range) => this.#listRange(range, revision, signal)))));
+      const isFull = next.length === LISTS_AT_ONCE;
+      const small = isFull ? await listSmallRanges(this.#client, next.map(toKeyRange), revision, signal) : [];
+      lists.push(...(await Promise.all(next.map((range, at) => this.#listRange(range, small[at], revision, signal)))));
       revision = lists[0]?.list.revision ?? 0;
     }
     const changes = lists.flatMap(({ range, list, isReset }) => {
@@ -396,11 +402,12 @@ export class Mirror implements KeySource {
 
   async #listRange(
     range: MirrorRange,
+    listed: RangeList | undefined,
     revision: number,
     signal: AbortSignal,
   ): Promise<{ range: MirrorRange; list: RangeList; isReset: boolean }> {
     const { frontier, count, checkpoint } = range;
-    const list = await readAll(this.#client, toKeyRange(range), { revision, signal });
+    const list = listed ?? (await readAll(this.#client, toKeyRange(range), { revision, signal }));
     const isSuspect = list.revision < frontier || list.kvs.length < count;
     return { range, list, isReset: isSuspect && (await checkpoint?.findReset(signal)) !== undefined };
   }

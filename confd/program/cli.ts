@@ -267,7 +267,7 @@ function makeRenderer(
     keepStageFile: settings.keepStageFile,
     keyFile,
     services: opened.services,
-    timing: { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs },
+    timing: settings.wait ? { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs, leadingEdge: false } : {},
     children,
     accepted,
     stopping,

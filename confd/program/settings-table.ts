@@ -87,10 +87,12 @@ const OPERATION = {
     help: 'how often to poll the backend and check files for drift (default 600, or 60 with --watch)',
   },
   wait: {
-    initial: { minMs: 20, maxMs: 200 },
+    initial: undefined as ReturnType<typeof parseWait> | undefined,
     parse: parseWait,
     takes: 'MIN[:MAX]',
-    help: 'minimum and maximum time to wait for more changes before rendering (default 20ms:200ms)',
+    help:
+      'minimum and maximum time to wait for more changes before rendering ' +
+      '(default 20ms:200ms, but an isolated key change that needs no check or reload is rendered at once)',
   },
   version: toggle('print the version and exit'),
 };

@@ -29,7 +29,7 @@ export interface Settings {
   syncOnly: boolean;
   keepStageFile: boolean;
   intervalMs: number;
-  wait: { minMs: number; maxMs: number };
+  wait: { minMs: number; maxMs: number } | undefined;
   confDir: string;
   prefix: string;
   prefixMode: 'replace' | 'join';

@@ -4,7 +4,6 @@
  * each other.
  */
 
-import { sleep } from '../../lib/host/wait.ts';
 import type { KeySource } from '../keys/key-source.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
@@ -16,6 +15,8 @@ export interface Timing {
   /** A pass starts after `waitMinMs` without a change, and at the latest `waitMaxMs` after the first change. */
   waitMinMs: number;
   waitMaxMs: number;
+  /** Whether a key change after `waitMinMs` of quiet skips the wait, unless its resource needs batching. */
+  leadingEdge: boolean;
   /** Delay before failures are retried; doubles from the minimum to the maximum, with jitter. */
   retryMinMs: number;
   retryMaxMs: number;
@@ -26,6 +27,7 @@ export interface Timing {
 export const DEFAULT_TIMING: Timing = {
   waitMinMs: 20,
   waitMaxMs: 200,
+  leadingEdge: true,
   retryMinMs: 1_000,
   retryMaxMs: 30_000,
   patienceMs: 1_000,
@@ -57,6 +59,7 @@ export class ReloadGroup {
   readonly #closed = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #deadlineMs: number | undefined;
+  #changedMs = Number.NEGATIVE_INFINITY;
   #retryTimer: NodeJS.Timeout | undefined;
   #retryAtMs: number | undefined;
   #failures = 0;
@@ -97,8 +100,20 @@ export class ReloadGroup {
     await this.#applying.get(member);
   }
 
-  /** Called when a key or template of a member has changed. Schedules a pass. */
-  changed(member: ResourceSet): void {
+  /** Called when a key or service of a member has changed. Starts or schedules a pass. */
+  keysChanged(member: ResourceSet): void {
+    const { leadingEdge, waitMinMs } = this.#settings.timing;
+    const now = performance.now();
+    const isIsolated = this.#deadlineMs === undefined && now - this.#changedMs >= waitMinMs;
+    this.#changedMs = now;
+    if (leadingEdge && isIsolated && !member.needsBatching) {
+      this.#dirty.add(member);
+      this.#kick();
+    } else this.schedule(member);
+  }
+
+  /** Schedules a pass for a changed member, after the wait for more changes. */
+  schedule(member: ResourceSet): void {
     this.#dirty.add(member);
     if (this.#closed.signal.aborted) return;
     const now = Date.now();
@@ -207,9 +222,12 @@ export class ReloadGroup {
     const all = Promise.all(this.#applying.values());
     if (patienceMs === Number.POSITIVE_INFINITY) await all;
     else if (this.#applying.size > 0) {
-      const enough = new AbortController();
-      await Promise.race([all, sleep(patienceMs, enough.signal)]);
-      enough.abort();
+      let timer: NodeJS.Timeout | undefined;
+      const timeout = new Promise((resolve) => {
+        timer = setTimeout(resolve, patienceMs);
+      });
+      await Promise.race([all, timeout]);
+      clearTimeout(timer);
     }
     this.#collecting = false;
     await this.#reloader.reload();

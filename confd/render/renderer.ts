@@ -351,7 +351,7 @@ export class Renderer {
     this.#log.debug({ revision, keys: changes.length, resources: concerned.size }, 'keys changed');
     for (const id of concerned) {
       const { set, group } = this.#sets.get(id) ?? {};
-      if (set !== undefined) group?.changed(set);
+      if (set !== undefined) group?.keysChanged(set);
     }
   }
 
@@ -360,7 +360,7 @@ export class Renderer {
     // A mounted ConfigMap replaces all of its files at once, by changing a link.
     const mounted = isMountInternal(relative(templateFolder(this.#options.confDir), path));
     for (const { set, group } of this.#sets.values()) {
-      if (mounted || set.resource.templates.some(({ src }) => concerned.has(src))) group.changed(set);
+      if (mounted || set.resource.templates.some(({ src }) => concerned.has(src))) group.schedule(set);
     }
   }
 

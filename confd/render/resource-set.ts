@@ -99,6 +99,16 @@ export class ResourceSet implements Reloadable {
     return this.#units.flatMap((unit) => [...unit.wanted.run.usedServices]);
   }
 
+  /**
+   * Whether rendering the first of several related changes would do harm. It would cost an extra check or reload, and
+   * services arrive on watches that share no revision, so the file could show half of a transaction.
+   */
+  get needsBatching(): boolean {
+    const { reload, checkCommand, templates } = this.resource;
+    const steps = [reload.action, checkCommand, ...templates.map((template) => template.checkCommand)];
+    return steps.some((step) => step !== undefined) || this.usedServices.length > 0;
+  }
+
   get #units(): RenderUnit[] {
     return this.#targets.flatMap(({ units }) => [...units]);
   }

@@ -15,7 +15,8 @@ export class Slots {
     } finally {
       const next = this.#waiting.shift();
       if (next === undefined) this.#free++;
-      else next();
+      // Tasks may never wait for I/O, and a long queue of them must not block the event loop.
+      else setImmediate(next);
     }
   }
 }

@@ -2,11 +2,12 @@
  * Loads and watches confd's folder: resources in `conf.d/` (`*.toml` at any depth) and templates in `templates/`. An
  * invalid file does not affect the others.
  */
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { formatOf } from '../../lib/formats/format-of.ts';
+import { readWholeFile } from '../../lib/host/file-calls.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { isMountInternal, SETTLE_MS, settled } from '../../lib/host/settled.ts';
 import type { PrefixMode } from '../keys/scope.ts';
@@ -77,7 +78,7 @@ async function* readAhead(
 ): AsyncGenerator<{ file: string; read: PromiseSettledResult<Buffer> }> {
   const readOne = async (file: string): Promise<Buffer> => {
     if (mayBeChanging) await settled(file);
-    return readFile(file);
+    return readWholeFile(file);
   };
   for (let at = 0; at < files.length; at += READS_AT_ONCE) {
     const batch = files.slice(at, at + READS_AT_ONCE);

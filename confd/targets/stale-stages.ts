@@ -1,7 +1,7 @@
 /** Removes the stage files (target.ts) that a killed process has left beside targets. */
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { codeOf } from './target.ts';
+import { unlessMissing } from '../../lib/host/file-calls.ts';
 
 /** A stage file older than this does not belong to a running check: the process that wrote it was killed. */
 export const STALE_STAGE_MS = 10 * 60_000;
@@ -52,8 +52,4 @@ async function listStages(folder: string): Listing['stages'] {
     if (target !== undefined) stages.set(target, [...(stages.get(target) ?? []), name]);
   }
   return stages;
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (codeOf(error) !== 'ENOENT') throw error;
 }

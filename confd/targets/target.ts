@@ -7,10 +7,12 @@
  * previous.ts adds another file.
  */
 import { randomBytes } from 'node:crypto';
-import { constants as fsConstants } from 'node:fs';
-import { type FileHandle, lstat, mkdir, open, readlink, rename, rm, unlink } from 'node:fs/promises';
+import { constants as fsConstants, type Stats } from 'node:fs';
+import { type FileHandle, mkdir, open, readlink, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { fileCallsFor, fsync } from '../../lib/host/file-calls.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
+import { GroupCommit } from './group-commit.ts';
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_RDONLY, O_WRONLY } = fsConstants;
 
@@ -43,14 +45,16 @@ function markerPath(dest: string): string {
   return join(dirname(dest), `.${basename(dest)}.roster-pending`);
 }
 
+async function lstat(path: string): Promise<Stats | undefined> {
+  return (await fileCallsFor(path)).lstat(path);
+}
+
+async function rename(from: string, to: string): Promise<void> {
+  return (await fileCallsFor(to)).rename(from, to);
+}
+
 export async function exists(path: string): Promise<boolean> {
-  try {
-    await lstat(path);
-    return true;
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
-    throw error;
-  }
+  return (await lstat(path)) !== undefined;
 }
 
 /**
@@ -69,7 +73,9 @@ export async function realTarget(dest: string): Promise<string> {
 }
 
 export async function createFolder(dest: string): Promise<void> {
-  await mkdir(dirname(dest), { recursive: true, mode: 0o755 });
+  const folder = dirname(dest);
+  const stat = await (await fileCallsFor(dest)).lstat(folder);
+  if (!stat?.isDirectory()) await mkdir(folder, { recursive: true, mode: 0o755 });
 }
 
 /**
@@ -93,18 +99,19 @@ async function readTarget(
     gid: undefined,
     modifiedMs: undefined,
   };
-  let file: FileHandle;
+  const calls = await fileCallsFor(resource.dest);
+  let fd: number;
   try {
-    file = await open(resource.dest, O_RDONLY | O_NOFOLLOW | fsConstants.O_NONBLOCK);
+    fd = await calls.open(resource.dest, O_RDONLY | O_NOFOLLOW | fsConstants.O_NONBLOCK);
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return nothing;
     if (codeOf(error) === 'ELOOP') return { ...nothing, inSync: false };
     throw error;
   }
   try {
-    const stat = await file.stat();
+    const stat = await calls.fstat(fd);
     if (!stat.isFile()) throw new Error(`${resource.dest} is not a regular file`);
-    const content = await file.readFile();
+    const content = await calls.read(fd, stat);
     const mode = stat.mode & 0o7777;
     const inSync =
       wanted !== undefined &&
@@ -115,7 +122,7 @@ async function readTarget(
     const { uid, gid, mtimeMs: modifiedMs } = stat;
     return { inSync, content, mode, uid, gid, modifiedMs };
   } finally {
-    await file.close();
+    await calls.close(fd);
   }
 }
 
@@ -130,35 +137,43 @@ export async function stageFile(
   random: () => string = () => randomBytes(8).toString('hex'),
 ): Promise<string> {
   const path = join(dirname(resource.dest), `.${basename(resource.dest)}.${random()}`);
-  const file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
+  const calls = await fileCallsFor(path);
+  const fd = await calls.open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   try {
-    const [stat] = await Promise.all([file.stat(), file.writeFile(content)]);
+    const [stat] = await Promise.all([calls.fstat(fd), calls.write(fd, content)]);
     // By default, the owner of the existing file is kept, which only root can do.
     const keepOwner = process.geteuid?.() === 0;
     const uid = resource.uid ?? (keepOwner ? current.uid : undefined) ?? stat.uid;
     const gid = resource.gid ?? (keepOwner ? current.gid : undefined) ?? stat.gid;
-    if (uid !== stat.uid || gid !== stat.gid) await file.chown(uid, gid);
-    await file.chmod(resource.mode ?? current.mode ?? 0o644);
-    await file.sync();
+    if (uid !== stat.uid || gid !== stat.gid) await calls.fchown(fd, uid, gid);
+    await calls.fchmod(fd, resource.mode ?? current.mode ?? 0o644);
+    await fsync(fd);
   } catch (error) {
-    await file.close();
+    await calls.close(fd);
     await rm(path, { force: true });
     throw error;
   }
-  await file.close();
+  await calls.close(fd);
   return path;
 }
 
+const folderSyncs = new GroupCommit(syncFolderNow);
+
 /** Makes created, renamed and removed files in a folder durable. */
-export async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, O_RDONLY);
+export function syncFolder(folder: string): Promise<void> {
+  return folderSyncs.sync(folder);
+}
+
+async function syncFolderNow(folder: string): Promise<void> {
+  const calls = await fileCallsFor(`${folder}/.`);
+  const fd = await calls.open(folder, O_RDONLY);
   try {
-    await handle.sync();
+    await fsync(fd);
   } catch (error) {
     // Some file systems do not support this operation. Nothing more can be done for them.
     if (codeOf(error) !== 'EINVAL' && codeOf(error) !== 'ENOTSUP') throw error;
   } finally {
-    await handle.close();
+    await calls.close(fd);
   }
 }
 

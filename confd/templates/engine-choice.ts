@@ -54,6 +54,8 @@ export function keepBackslashes(text: string): string {
   return text.includes('\\{{') ? text.replace(ESCAPED_CALL, '\\\\') : text;
 }
 
+const GO_ACTION = /^\{\{-?\s*(?:if|range|with|define)\s/;
+
 type Expression = hbs.AST.Expression;
 
 function isCall(expression: Expression): expression is hbs.AST.SubExpression {
@@ -108,6 +110,8 @@ function firstSign(text: string): Engine | undefined {
 
 /** `isGo`: whether the text is a valid Go template. */
 export function chooseEngine(text: string, isGo: boolean): Engine {
+  // Saves parsing most Go templates a second time.
+  if (isGo && GO_ACTION.test(text.slice(text.indexOf('{{')))) return 'go';
   const plain = plainCalls(text) !== undefined;
   if (isGo) {
     // After any other escape, Handlebars would print the source of the template.

@@ -2,9 +2,9 @@
  * Caches compiled templates with the files that they include, by path and language. A file is read again if its time,
  * size or inode has changed, and compiled again if its content has.
  */
-import { readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { includedNames } from '../../lib/go-template/include.ts';
+import { readWholeFile, statFile } from '../../lib/host/file-calls.ts';
 import { settled } from '../../lib/host/settled.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { Engine } from './engine-choice.ts';
@@ -54,7 +54,7 @@ interface CachedTemplate {
 }
 
 async function stampOf(path: string): Promise<string> {
-  const found = await stat(path).catch(() => undefined);
+  const found = await statFile(path).catch(() => undefined);
   return found === undefined ? MISSING : `${found.mtimeMs}:${found.size}:${found.ino}`;
 }
 
@@ -83,7 +83,7 @@ export class TemplateCache {
     if (cached !== undefined) await settled(path);
     const stamps = new Map([[path, await stampOf(path)]]);
     this.#failed.set(path, stamps);
-    const contents = new Contents(await readFile(path));
+    const contents = new Contents(await readWholeFile(path));
     await this.#readOthers(path, contents, stamps, engine);
     const emptied = cached && contents.emptied(cached.contents);
     if (emptied !== undefined) {
@@ -185,7 +185,7 @@ export class TemplateCache {
     for (const ending of endings) {
       const stamp = await stampOf(file + ending);
       stamps.set(file + ending, stamp);
-      if (stamp !== MISSING) return readFile(file + ending);
+      if (stamp !== MISSING) return readWholeFile(file + ending);
     }
     return undefined;
   }

@@ -615,7 +615,7 @@ describe('settings', () => {
       noop: false,
       syncOnly: false,
       intervalMs: 600_000,
-      wait: { minMs: 20, maxMs: 200 },
+      wait: undefined,
       prefix: '',
       prefixMode: 'replace',
       endpoints: ['127.0.0.1:2379'],

@@ -66,6 +66,23 @@ describe('the mirror, on a real store', () => {
     expect(await loaded(scopes)).toEqual(pairs(scopes.slice(20)));
   });
 
+  it.each([
+    ['together', false, 2],
+    ['separately if the store rejects the transaction', true, 33],
+  ])('lists small ranges %s, at the revision of the first', async (_name, isRejected, reads) => {
+    const scopes = Array.from({ length: 33 }, (_, i) => `/s${10 + i}`);
+    const keys = [...scopes.map((scope) => `${scope}/k`), ...Array.from({ length: 100 }, (_, i) => `/s20/${i}`)];
+    await Promise.all(keys.map((key) => client.put(key, 'old')));
+    begin(scopes, false);
+    network.txn = async ({ success = [] }) => {
+      await client.put('/s40/k', 'new');
+      return client.txn({ success: isRejected ? Array(10).fill(success).flat() : success });
+    };
+    await mirror.refresh(never);
+    expect(content()).toEqual(Object.fromEntries(keys.map((key) => [key, 'old'])));
+    expect(network.ranges).toBe(reads);
+  });
+
   it('ignores keys that only start with the same characters', async () => {
     begin(['/foo']);
     await loaded(['/foo']);

@@ -1,0 +1,100 @@
+/**
+ * Short file system calls. On a local file system, the round trip through the thread pool costs several times as much as
+ * the call, so they run inline. Any other file system can hang, and must not take the event loop with it.
+ */
+import fs, { type Stats } from 'node:fs';
+import { dirname } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { promisify } from 'node:util';
+
+export interface FileCalls {
+  /** Resolves with undefined if there is no such file. */
+  lstat(path: string): Promise<Stats | undefined>;
+  open(path: string, flags: number, mode?: number): Promise<number>;
+  fstat(fd: number): Promise<Stats>;
+  /** Reads the whole file, which `stats` describes. */
+  read(file: string | number, stats: Stats | undefined): Promise<Buffer>;
+  write(fd: number, content: Buffer): Promise<void>;
+  fchown(fd: number, uid: number, gid: number): Promise<void>;
+  fchmod(fd: number, mode: number): Promise<void>;
+  close(fd: number): Promise<void>;
+  rename(from: string, to: string): Promise<void>;
+}
+
+/** From statfs(2): ext4, XFS, Btrfs, ZFS, tmpfs and overlayfs. */
+const LOCAL_TYPES = new Set([0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0x01021994, 0x794c7630]);
+export const INLINE_BYTES_MAX = 256 * 1024;
+/** Limits on the cache of directories. It expires because mounts can change. */
+const DIRECTORIES_MAX = 1_000;
+const CACHE_MS = 1_000;
+
+/** Always uses the thread pool, because it waits for the disk. */
+export const fsync = promisify(fs.fsync);
+
+function readFile(file: string | number): Promise<Buffer> {
+  if (typeof file === 'string') return fs.promises.readFile(file);
+  // Given a descriptor, fs.readFile in Node.js 20 ignores read errors.
+  return buffer(fs.createReadStream('', { fd: file, autoClose: false }));
+}
+
+export function unlessMissing(error: unknown): undefined {
+  if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+}
+
+export const POOLED: FileCalls = {
+  lstat: (path) => fs.promises.lstat(path).catch(unlessMissing),
+  open: promisify(fs.open),
+  fstat: promisify(fs.fstat),
+  read: readFile,
+  write: promisify(fs.writeFile),
+  fchown: promisify(fs.fchown),
+  fchmod: promisify(fs.fchmod),
+  close: promisify(fs.close),
+  rename: fs.promises.rename,
+};
+
+export const INLINE: FileCalls = {
+  lstat: async (path) => fs.lstatSync(path, { throwIfNoEntry: false }),
+  open: async (path, flags, mode) => fs.openSync(path, flags, mode),
+  fstat: async (fd) => fs.fstatSync(fd),
+  read: async (file, stats) =>
+    stats?.isFile() && stats.size <= INLINE_BYTES_MAX ? fs.readFileSync(file) : readFile(file),
+  write: async (fd, content) =>
+    content.length <= INLINE_BYTES_MAX ? fs.writeFileSync(fd, content) : POOLED.write(fd, content),
+  fchown: async (fd, uid, gid) => fs.fchownSync(fd, uid, gid),
+  fchmod: async (fd, mode) => fs.fchmodSync(fd, mode),
+  close: async (fd) => fs.closeSync(fd),
+  rename: async (from, to) => fs.renameSync(from, to),
+};
+
+const byDirectory = new Map<string, Promise<FileCalls>>();
+let clearedMs = 0;
+
+/** Chooses the calls for a file by the file system of its directory. Never rejects. */
+export function fileCallsFor(path: string): Promise<FileCalls> {
+  if (byDirectory.size >= DIRECTORIES_MAX || performance.now() - clearedMs > CACHE_MS) {
+    byDirectory.clear();
+    clearedMs = performance.now();
+  }
+  const directory = dirname(path);
+  const calls =
+    byDirectory.get(directory) ??
+    fs.promises.statfs(directory).then(
+      ({ type }) => (LOCAL_TYPES.has(type) ? INLINE : POOLED),
+      () => POOLED,
+    );
+  byDirectory.set(directory, calls);
+  return calls;
+}
+
+export async function readWholeFile(path: string): Promise<Buffer> {
+  const calls = await fileCallsFor(path);
+  return calls.read(path, await calls.lstat(path));
+}
+
+/** Resolves with undefined if there is no such file. */
+export async function statFile(path: string): Promise<Stats | undefined> {
+  const stats = await (await fileCallsFor(path)).lstat(path);
+  // A link can lead to another file system.
+  return stats?.isSymbolicLink() ? fs.promises.stat(path).catch(unlessMissing) : stats;
+}
