@@ -28,7 +28,9 @@ const help = `usage: roster COMMAND [flags]
   exec          run a command with its configuration as environment variables
   confd         render configuration files from keys and keep them up to date
   dev           run a local demo with a cluster, an agent, and a renderer
-  init          generate a member's configuration file and systemd unit
+  tls           create and renew certificates for members and users
+  init          configure a member, agent, renderer, or backups on this host
+  join          add this host to a running cluster, or replace a dead member
   config        show the effective roster serve settings and their sources
   gateway       forward TCP connections to cluster members
   grpc-proxy    run a proxy that caches reads and coalesces watches and
@@ -94,6 +96,18 @@ const commands: Readonly<Record<string, Command>> = {
   async init(args) {
     const { runInit } = await import('./programs/init/command.ts');
     return say(await runInit(args));
+  },
+  async tls(args) {
+    const { runTls } = await import('./programs/tls/command.ts');
+    return say(await runTls(args));
+  },
+  async join(args) {
+    endAtSignals();
+    // Exiting with 0 would report an unfinished join as a success.
+    onOutputGone = () => {};
+    const { runJoin } = await import('./programs/join/command.ts');
+    await runJoin(args, process.env, (line) => void say(`${line}\n`));
+    return 0;
   },
   async config(args) {
     const { runConfigCommand } = await import('./programs/config.ts');

@@ -234,7 +234,19 @@ const allowed: Record<string, readonly string[]> = {
   console: ['model', 'lib/formats/toml.ts', 'lib/formats/schema'],
 
   'server/programs/service-manager': [],
-  'server/programs/init': ['server/config', 'lib/flags', 'core'],
+  // Shared by the commands that set up a host.
+  'server/programs/setup': ['server/storage', 'server/config', 'lib/flags', 'core'],
+  'server/programs/tls': ['server/programs/setup', 'server/transport/tls', 'lib/flags', 'core'],
+  'server/programs/init': ['server/programs/setup', 'server/config', 'lib/flags', 'core'],
+  'server/programs/join': [
+    'server/programs/setup',
+    'server/member/peer',
+    'server/transport/tls',
+    'server/config',
+    'client',
+    'lib/flags',
+    'core',
+  ],
   'server/programs/serve': [
     'server/console',
     'server/api',

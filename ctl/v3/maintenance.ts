@@ -10,11 +10,12 @@ import {
   MoveLeaderResponse,
 } from '../../core/wire/messages.ts';
 import { CommandError, type Context, Exit, toldAlready } from '../context.ts';
-import { goDuration, parseInteger, parseUnsigned } from '../go-text.ts';
+import { goDuration, parseInteger } from '../go-text.ts';
 import { fieldLine, headerLines } from '../output/fields.ts';
 import { printAnswer } from '../output/print.ts';
 import { shortHexId } from '../output/text.ts';
 import { alarmName, endpointsOf } from './endpoint.ts';
+import { resolveMemberId } from './member-id.ts';
 import { clamped, expectArguments } from './numbers.ts';
 
 export function addMaintenanceCommands(program: Command, context: Context): void {
@@ -41,7 +42,7 @@ export function addMaintenanceCommands(program: Command, context: Context): void
     .action((flags: { cluster?: boolean; dataDir?: string }) => defrag(context, flags));
   program
     .command('move-leader [args...]')
-    .usage('<transferee-member-id>')
+    .usage('<name|ID>')
     .description('Transfers leadership to another member')
     .action((args: string[]) => moveLeader(context, args));
   addDowngrade(program, context);
@@ -114,8 +115,7 @@ async function defrag(context: Context, flags: { cluster?: boolean; dataDir?: st
 /** Only the leader can transfer leadership, so it is looked for among the endpoints. */
 async function moveLeader(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'move-leader command needs 1 argument');
-  const target = parseUnsigned(args[0]!, 16);
-  if (typeof target !== 'bigint') throw new CommandError(target.complaint, Exit.BAD_ARGUMENTS);
+  const target = await resolveMemberId(context, args[0]!, (complaint) => complaint);
   const { endpoints } = context.globals;
   let [known, failed]: [bigint | undefined, RosterError | undefined] = [undefined, undefined];
   for (const endpoint of endpoints) {

@@ -24,7 +24,8 @@ import { fieldLine, headerLines, quotedLine } from '../output/fields.ts';
 import { goJson } from '../output/go-json.ts';
 import { printAnswer, printListing } from '../output/print.ts';
 import { shortHexId } from '../output/text.ts';
-import { expectArguments, parseMemberId } from './numbers.ts';
+import { resolveMemberId } from './member-id.ts';
+import { expectArguments } from './numbers.ts';
 import { serializable } from './requests.ts';
 
 interface UpdateFlags {
@@ -47,19 +48,19 @@ export function addMemberCommands(program: Command, context: Context): void {
     .action((args: string[], flags: UpdateFlags & AddFlags) => add(context, args, flags));
   member
     .command('remove [args...]')
-    .usage('<memberID>')
+    .usage('<name|ID>')
     .description('Removes a member from the cluster')
     .action((args: string[]) => remove(context, args));
   member
     .command('update [args...]')
-    .usage('<memberID> [options]')
+    .usage('<name|ID> [options]')
     .description('Updates a member in the cluster')
     .option(...peerUrls)
     .option(...force)
     .action((args: string[], flags: UpdateFlags) => update(context, args, flags));
   member
     .command('promote [args...]')
-    .usage('<memberID>')
+    .usage('<name|ID>')
     .description('Promotes a learner to a voting member')
     .action((args: string[]) => promote(context, args));
   member
@@ -123,7 +124,7 @@ function printOne<T extends MemberAddResponse | MemberListResponse>(
 
 async function remove(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'member ID is not provided');
-  const ID = parseMemberId(args[0]!);
+  const ID = await resolveMemberId(context, args[0]!);
   const message = await context.client.call(rpcs.memberRemove, { ID }, context.call);
   printOne(context, MemberRemoveResponse, message, () =>
     context.print(`Member ${wideId(ID)} removed from cluster ${wideId(message.header?.cluster_id ?? 0n)}`),
@@ -132,7 +133,7 @@ async function remove(context: Context, args: readonly string[]): Promise<void> 
 
 async function update(context: Context, args: readonly string[], { peerUrls, force }: UpdateFlags): Promise<void> {
   expectArguments(args, 1, 'member ID is not provided');
-  const ID = parseMemberId(args[0]!);
+  const ID = await resolveMemberId(context, args[0]!);
   const urls = urlsOf(peerUrls);
   const { members } = await context.client.memberList(context.call);
   const name = members.find((one) => one.ID === ID)?.name || shortHexId(ID);
@@ -149,7 +150,7 @@ async function update(context: Context, args: readonly string[], { peerUrls, for
 
 async function promote(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'member ID is not provided');
-  const ID = parseMemberId(args[0]!);
+  const ID = await resolveMemberId(context, args[0]!);
   const message = await context.client.call(rpcs.memberPromote, { ID }, context.call);
   printOne(context, MemberPromoteResponse, message, () =>
     context.print(`Member ${wideId(ID)} promoted in cluster ${wideId(message.header?.cluster_id ?? 0n)}`),

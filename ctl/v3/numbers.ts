@@ -1,6 +1,6 @@
 /** Parses numbers and ids on the command line, with etcdctl's error messages. */
 import { CommandError, Exit } from '../context.ts';
-import { parseInteger, parseUnsigned } from '../go-text.ts';
+import { parseInteger } from '../go-text.ts';
 
 /** A parser for an integer flag. Revisions never exceed 2^53, so a number is enough. */
 export function integer(flag: string): (text: string) => number {
@@ -21,13 +21,6 @@ export function parseLeaseId(text: string, what: string): bigint {
   const id = parseInteger(text, 16);
   if (typeof id === 'bigint') return id;
   throw new CommandError(`bad ${what} (${id.complaint}), expecting ID in Hex`, Exit.BAD_ARGUMENTS);
-}
-
-/** Parses a hexadecimal member id. */
-export function parseMemberId(text: string): bigint {
-  const id = parseUnsigned(text, 16);
-  if (typeof id === 'bigint') return id;
-  throw new CommandError(`bad member ID arg (${id.complaint}), expecting ID in Hex`, Exit.BAD_ARGUMENTS);
 }
 
 /** Fails unless there are exactly `count` arguments. */

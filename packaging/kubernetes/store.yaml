@@ -41,7 +41,7 @@ metadata:
   labels: { app: roster }
 spec:
   serviceName: roster-members
-  # To add members, use `rosterctl member add`. Additional replicas do not join automatically.
+  # Additional replicas join automatically. Before you scale down, run `rosterctl member remove NAME`.
   replicas: 3
   # Members become ready only once the cluster has quorum, so they must start in parallel.
   podManagementPolicy: Parallel
@@ -66,18 +66,45 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: roster }
+      initContainers:
+        - name: join
+          image: roster
+          args:
+            - join
+            - roster:2379
+            - --name=$(POD_NAME)
+            - --address=$(POD_NAME).roster-members
+            # These members bootstrap the cluster. Do not change the list when you scale.
+            - --members=roster-0=roster-0.roster-members,roster-1=roster-1.roster-members,roster-2=roster-2.roster-members
+            - --data-dir=/var/lib/roster/data
+            - --env-file=/var/lib/roster/member.env
+            - --force
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+          # With authentication enabled, set ETCDCTL_USER=root:PASSWORD in this Secret.
+          envFrom:
+            - secretRef: { name: roster-join, optional: true }
+          resources:
+            requests: { cpu: 250m, memory: 128Mi }
+            limits: { memory: 512Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/roster }
       containers:
         - name: roster
           image: roster
           args:
             - serve
-            - --name=$(POD_NAME)
+            - --env-file=/var/lib/roster/member.env
+            # The image sets variables for the next three flags, which would override the file.
             - --data-dir=/var/lib/roster/data
             - --listen-client-urls=http://0.0.0.0:2379
             - --advertise-client-urls=http://$(POD_NAME).roster-members:2379
-            - --listen-peer-urls=http://0.0.0.0:2380
-            - --initial-advertise-peer-urls=http://$(POD_NAME).roster-members:2380
-            - --initial-cluster=roster-0=http://roster-0.roster-members:2380,roster-1=http://roster-1.roster-members:2380,roster-2=http://roster-2.roster-members:2380
             - --initial-cluster-token=roster
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-retention=24h
@@ -89,6 +116,12 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
+          # A member serves no probes while it loads its data. This allows 30 minutes.
+          startupProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 360
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 10

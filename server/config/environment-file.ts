@@ -1,9 +1,10 @@
 /**
- * Parses files of `ETCD_NAME="..."` lines, such as /etc/etcd/etcd.conf and /etc/default/etcd, as systemd's
+ * Reads and edits files of `ETCD_NAME="..."` lines, such as /etc/etcd/etcd.conf and /etc/default/etcd, as systemd's
  * EnvironmentFile does. Also accepts `export` before a name, because shells read these files too. Does not expand
  * variables.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
 
 export interface FileVariable {
   readonly name: string;
@@ -14,8 +15,33 @@ export interface FileVariable {
 
 /** Returns the variables in the order of the file. `path` is used in errors. Throws a UsageError with path and line. */
 export function parseEnvironmentFile(content: string, path: string): FileVariable[] {
-  const variables: FileVariable[] = [];
-  const text = content.replaceAll('\r\n', '\n');
+  return readAssignments(content.replaceAll('\r\n', '\n'), path).map(({ name, value, line }) => ({
+    name,
+    value,
+    line,
+  }));
+}
+
+/** Sets variables at the end of the file, removes those that are undefined, and keeps all other lines. */
+export function updateEnvironmentFile(content: string, path: string, changes: Environment): string {
+  let text = content.replaceAll('\r\n', '\n');
+  if (text !== '' && !text.endsWith('\n')) text += '\n';
+  for (const { name, start, end } of readAssignments(text, path).reverse()) {
+    if (Object.hasOwn(changes, name)) text = text.slice(0, start) + text.slice(end);
+  }
+  for (const [name, value] of Object.entries(changes)) if (value !== undefined) text += `${name}=${quote(value)}\n`;
+  return text;
+}
+
+function quote(value: string): string {
+  return /^[\w.,:/=@-]*$/.test(value) ? value : `"${value.replace(/["\\`$]/g, '\\$&')}"`;
+}
+
+/** A variable with its offsets in the text, including the final newline. */
+type Assignment = FileVariable & { readonly start: number; readonly end: number };
+
+function readAssignments(text: string, path: string): Assignment[] {
+  const variables: Assignment[] = [];
   let at = 0;
   while (at < text.length) {
     const end = lineEnd(text, at);
@@ -30,7 +56,7 @@ export function parseEnvironmentFile(content: string, path: string): FileVariabl
       throw new UsageError(`${path}:${number}: ${JSON.stringify(line)} must have the form NAME=value`);
     const read = readValue(text, at + begun[0].length);
     if (read === undefined) throw new UsageError(`${path}:${number}: unterminated quote in ${begun[1]}`);
-    variables.push({ name: begun[1]!, value: read.value, line: number });
+    variables.push({ name: begun[1]!, value: read.value, line: number, start: at, end: read.end + 1 });
     at = read.end + 1;
   }
   return variables;

@@ -96,6 +96,7 @@ export const serveFlags = {
   ),
   'strict-reconfig-check': flag(true, 'reject membership changes that would cause quorum loss'),
   'max-learners': whole(1, 1, 1000, 'maximum number of learners (non-voting members)'),
+  'auto-promote': flag(false, 'if this member is a learner, promote it to a voter once it has caught up'),
   'force-new-cluster': flag(
     false,
     'DANGEROUS: keep the data and remove all other members; use only after permanent quorum loss',

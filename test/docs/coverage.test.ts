@@ -18,7 +18,9 @@ const isLeftOut = (page: string, commands: string) =>
 /** Patterns for the pages that the tests in this folder follow. A variable in a path stands for any name. */
 const followed = readdirSync(join(ROOT, 'test/docs'))
   .filter((name) => name.endsWith('.test.ts'))
-  .flatMap((name) => [...readFileSync(join(ROOT, 'test/docs', name), 'utf8').matchAll(/followPage\(\s*['`]([^'`]+)/g)])
+  .flatMap((name) => [
+    ...readFileSync(join(ROOT, 'test/docs', name), 'utf8').matchAll(/(?:followPage|readRunbook)\(\s*['`]([^'`]+)/g),
+  ])
   .map(([, path]) => new RegExp(`^${path!.replaceAll('.', '\\.').replace(/\$\{\w+\}/, '[^/]+')}$`));
 
 describe('the commands in the documentation', () => {

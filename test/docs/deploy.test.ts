@@ -34,12 +34,10 @@ it('the commands for services of the deployment page work', async (context) => {
       env: { npm_config_prefix: folder, PATH: `${folder}:${process.env.PATH}` },
       wrapper: ['unshare', '--mount', 'sh', '-c', OWN_ETC, 'sh'],
       steps: {
-        'roster init --name a --address': { before: `cd ${ROOT}` },
-        'roster init --force': {
-          after: 'cat /etc/roster/roster.yaml',
-          prints: /^wrote \/etc\/roster\/roster\.yaml\n[\s\S]*^initial-cluster: .*a=http:\/\/10\.0\.0\.1:2380,b=.*,c=/m,
+        'files=': {
+          before: `cd ${ROOT}`,
+          prints: /ExecStart=.* serve[\s\S]*ExecStart=.* registrator[\s\S]*ExecStart=.* confd/,
         },
-        'files=': { prints: /ExecStart=.* serve[\s\S]*ExecStart=.* registrator[\s\S]*ExecStart=.* confd/ },
         'docker compose': { prints: /^services:$/m },
         'kubectl apply': { prints: /^kind: Kustomization$/m },
       },

@@ -6,7 +6,7 @@ import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { ALL_HEALTHY, INITIAL_CLUSTER, memberAddresses, startOthers } from './members.ts';
-import { followPage, ownPorts, waitFor } from './pages.ts';
+import { followPage, ownPorts } from './pages.ts';
 
 const DISCOVERY = '--discovery-token TOKEN --discovery-endpoints http://meet.example.org:2379';
 
@@ -20,8 +20,7 @@ it('the page on running the store starts a member, a cluster, a learner, and a c
       env,
       replace: {
         ...(await memberAddresses()),
-        '10.0.0.4:2379': `127.0.0.1:${await freePort()}`,
-        '10.0.0.4:2380': `127.0.0.1:${await freePort()}`,
+        '10.0.0.4': `127.0.0.1 --client-port ${await freePort()} --peer-port ${await freePort()}`,
         '127.0.0.1:2379': `127.0.0.1:${await freePort()}`,
         'meet.example.org:2379': service.endpoint,
         '/run/roster': folder,
@@ -42,14 +41,12 @@ it('the page on running the store starts a member, a cluster, a learner, and a c
           forever: { 'roster serve': 'rosterctl --endpoints 127.0.0.1:2379 put a 1' },
           prints: /^a\n1\n\{"health":"true"/,
         },
-        'rosterctl member add d': {
-          before: 'export ETCDCTL_ENDPOINTS=10.0.0.1:2379',
-          prints: /^Member +\w+ added as learner to cluster [\s\S]*ETCD_INITIAL_CLUSTER_STATE="existing"/,
-        },
-        'roster serve --name d': {
-          before: 'mkdir d; cd d',
-          forever: { 'roster serve': 'rosterctl member list | grep "started, d"' },
-          after: `${waitFor('rosterctl member promote $(rosterctl member list | grep ", d," | cut -d, -f1)')}; cd ..; finish`,
+        'roster join': {
+          // Variables would override the file.
+          before: `export ETCDCTL_ENDPOINTS=10.0.0.1:2379; export -n ${Object.keys(env).join(' ')}; mkdir d; cd d`,
+          forever: { 'roster serve': 'rosterctl member list | grep "started, d, .*false"' },
+          after: `export ${Object.keys(env).join(' ')}; cd ..; finish`,
+          prints: /^added d as a learner/,
         },
         etcdctl: {
           // etcdctl refuses a flag beside its variable.

@@ -1,7 +1,6 @@
 import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { hasOpenssl } from '../tls/authority.ts';
 import { followPage } from './pages.ts';
 
 const RENDER = `mkdir conf.d templates
@@ -10,25 +9,23 @@ echo 'a={{getv "/a"}}' > templates/a.tmpl
 printf '[template]\\nsrc = "a.tmpl"\\ndest = "a"\\nkeys = ["/a"]\\n' > conf.d/a.toml
 roster confd --onetime --stdout --confdir .`;
 
-const PEER_PORT = `for name in a-peer root a; do
-  curl -sf -o /dev/null --cacert tls/peer-ca.pem --cert tls/$name.pem --key tls/$name.key https://127.0.0.1:2380/members && echo "$name accepted" || echo "$name rejected"
+const PEER_PORT = `for name in a/peer- root/ a/; do
+  curl -sf -o /dev/null --cacert tls/peer-ca.pem --cert tls/"$name"cert.pem --key tls/"$name"key.pem https://127.0.0.1:2380/members && echo "$name accepted" || echo "$name rejected"
 done`;
 
-it.skipIf(!hasOpenssl)(
-  'the commands of the page on TLS make a member that only its own clients can use',
-  async (context) => {
-    requirePeers(context, 'curl');
-    await followPage('docs/tls.md', {
-      timeoutMs: 200_000,
-      replace: { '127.0.0.1:2379': `127.0.0.1:${await freePort()}`, '127.0.0.1:2380': `127.0.0.1:${await freePort()}` },
-      steps: {
-        'export ETCDCTL_ENDPOINTS': {
-          after: PEER_PORT,
-          prints: 'OK\nhello\na-peer accepted\nroot rejected\na rejected\n',
-        },
-        // The renderer reads the variables of the block before.
-        'ETCDCTL_CERT= ETCDCTL_KEY= ': { after: RENDER, prints: 'the server requires a client certificate\na=1\n' },
+it('the commands of the page on TLS make a member that only its own clients can use', async (context) => {
+  requirePeers(context, 'curl');
+  await followPage('docs/tls.md', {
+    timeoutMs: 200_000,
+    replace: { '127.0.0.1:2379': `127.0.0.1:${await freePort()}`, '127.0.0.1:2380': `127.0.0.1:${await freePort()}` },
+    steps: {
+      'roster tls ca': { prints: /^wrote tls\/root, valid until/m },
+      'export ETCDCTL_ENDPOINTS': {
+        after: PEER_PORT,
+        prints: 'OK\nhello\na/peer- accepted\nroot/ rejected\na/ rejected\n',
       },
-    });
-  },
-);
+      // The renderer reads the variables of the block before.
+      'ETCDCTL_CERT= ETCDCTL_KEY= ': { after: RENDER, prints: 'the server requires a client certificate\na=1\n' },
+    },
+  });
+});

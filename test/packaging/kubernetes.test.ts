@@ -7,9 +7,10 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../client/client.ts';
+import { rosterctl } from '../ctl/run-ctl.ts';
 import type { Actor } from '../e2e/road/stage.ts';
+import { freePort } from '../support/ports.ts';
 import { type Container, KUBERNETES, manifest, readManifests } from './manifests.ts';
-import { Places } from './places.ts';
 import { startRosterCommand, statusOf } from './program.ts';
 
 const SOON = { timeout: 60_000 };
@@ -61,55 +62,94 @@ describe('the Kubernetes manifests', () => {
   });
 
   describe('on one machine', () => {
-    // `roster` is the service in front of all members.
-    const places = new Places((name) => (name === 'roster' ? 'roster-0' : name.replace(/\.roster-members$/, '')));
+    /** Each pod has its own loopback address. `roster` is the service in front of all members. */
+    const addressOf = (pod: string) => `127.0.1.${Number(/\d$/.exec(pod)?.[0] ?? 0) + 1}`;
+    const ports = new Map<number, number>();
+    const at = (pod: string, port: number) => `${addressOf(pod)}:${ports.get(port)}`;
+    const running = new Map<string, Actor>();
     const actors: Actor[] = [];
     let folder = '';
     beforeAll(async () => {
       folder = await mkdtemp(join(tmpdir(), 'roster-kubernetes-'));
+      for (const port of [2379, 2380, 2381, 8091]) ports.set(port, await freePort());
     });
     afterAll(async () => {
       await Promise.all(actors.map((actor) => actor.end('SIGKILL')));
       await rm(folder, { recursive: true, force: true });
     });
 
-    async function start({ args }: Container, pod: string, env = {}) {
+    function start({ args }: Container, pod: string, env = {}) {
       const own = args.map((arg) =>
-        arg.replaceAll('$(POD_NAME)', pod).replace(/\/var\/lib\/roster|\/tmp\/confd/, join(folder, pod)),
+        arg
+          .replaceAll('$(POD_NAME)', pod)
+          .replace(/\/var\/lib\/roster|\/tmp\/confd/, join(folder, pod))
+          .replace(/(roster-\d)\.roster-members/g, (_, name) => addressOf(name))
+          .replace('roster:', `${addressOf('roster-0')}:`)
+          .replace('0.0.0.0', addressOf(pod))
+          .replace(/(?<=:)\d+$/, (port) => `${ports.get(Number(port))}`),
       );
-      const translated = await Promise.all(own.map((arg) => places.translate(arg, pod)));
-      const actor = startRosterCommand(translated, env);
+      if (own[0] === 'join') own.push(`--client-port=${ports.get(2379)}`, `--peer-port=${ports.get(2380)}`);
+      const actor = startRosterCommand(own, env);
       actors.push(actor);
       return actor;
     }
 
     async function expectProbes(container: Container, pod: string) {
-      for (const { httpGet } of [container.livenessProbe, container.readinessProbe]) {
+      const { livenessProbe, readinessProbe, startupProbe = livenessProbe } = container;
+      for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
         const { containerPort } = container.ports.find(({ name }) => name === httpGet.port)!;
-        const url = `http://${await places.at(pod, containerPort)}${httpGet.path}`;
+        const url = `http://${at(pod, containerPort)}${httpGet.path}`;
         await expect.poll(() => statusOf(url), { ...SOON, message: url }).toBe(200);
       }
     }
 
+    async function startMember(pod: string) {
+      const { initContainers, containers } = members.template.spec;
+      const init = start(initContainers![0]!, pod);
+      expect(await init.gone, init.errors).toBe(0);
+      running.set(pod, start(containers[0]!, pod));
+      await expectProbes(containers[0]!, pod);
+    }
+
+    const ctl = (...args: string[]) => rosterctl(['--endpoints', at('roster-0', 2379), ...args]);
+    const countVoters = async () => (await ctl('member', 'list')).stdout.match(/ started, .*false$/gm)?.length;
+
     it('start three members and a renderer, whose probes answer', async () => {
-      const [member] = members.template.spec.containers;
-      const pods = Array.from({ length: members.replicas }, (_, i) => `roster-${i}`);
-      for (const pod of pods) await start(member!, pod);
-      for (const pod of pods) await expectProbes(member!, pod);
+      await Promise.all(Array.from({ length: members.replicas }, (_, i) => startMember(`roster-${i}`)));
 
       const env = { CONFD_CONFDIR: await mountConfigMap() };
-      const first = await start(proxy.initContainers![0]!, 'web-proxy', env);
+      const first = start(proxy.initContainers![0]!, 'web-proxy', env);
       expect(await first.gone, first.errors).toBe(0);
       const rendered = () => readFile(join(folder, 'default.conf'), 'utf8');
       expect(await rendered()).toContain('server 127.0.0.1:1 down;');
 
       const renderer = proxy.containers.find(({ name }) => name === 'renderer')!;
-      await start(renderer, 'web-proxy', env);
+      start(renderer, 'web-proxy', env);
       await expectProbes(renderer, 'web-proxy');
-      const client = new Client({ endpoints: [await places.at('roster-1', 2379)] });
+      const client = new Client({ endpoints: [at('roster-1', 2379)] });
       await client.put('/services/web/a', '10.0.0.7:80');
       await expect.poll(rendered, SOON).toContain('server 10.0.0.7:80;');
       client.close();
+    });
+
+    it('scale up to five members at once', async () => {
+      await Promise.all(['roster-3', 'roster-4'].map(startMember));
+      await expect.poll(countVoters, SOON).toBe(5);
+    });
+
+    it('replace a founder that lost its volume', async () => {
+      await running.get('roster-1')!.end('SIGTERM');
+      await rm(join(folder, 'roster-1'), { recursive: true });
+      await expect.poll(() => ctl('member', 'remove', 'roster-1'), SOON).toMatchObject({ code: 0 });
+      await startMember('roster-1');
+      await expect.poll(countVoters, SOON).toBe(5);
+    });
+
+    it('restart without a running cluster, also on volumes from earlier manifests', async () => {
+      await Promise.all([...running.values()].map((member) => member.end('SIGKILL')));
+      for (const pod of ['roster-0', 'roster-3']) await rm(join(folder, pod, 'member.env'));
+      await Promise.all(['roster-0', 'roster-3', 'roster-4'].map(startMember));
+      await expect.poll(countVoters, SOON).toBe(5);
     });
 
     /** Lays the ConfigMap out as the kubelet does: the paths are links into a folder that is replaced as a whole. */

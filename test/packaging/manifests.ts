@@ -10,6 +10,7 @@ export interface Container {
   name: string;
   args: string[];
   ports: { name: string; containerPort: number }[];
+  startupProbe?: Probe;
   readinessProbe: Probe;
   livenessProbe: Probe;
   volumeMounts: { name: string; mountPath: string }[];

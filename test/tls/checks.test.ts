@@ -6,7 +6,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import { openSslCiphers } from '../../server/config/cipher-suites.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { addressRejection, LOOKUP_TIMEOUT_MS, NAMES_LOOKED_UP_MAX } from '../../server/transport/tls/address-check.ts';
-import { der, derTime, elements, readElement, readTime, Tag } from '../../server/transport/tls/der.ts';
+import { elements, readElement, readTime, Tag } from '../../server/transport/tls/der.ts';
 import { addressBytes } from '../../server/transport/tls/ip-address.ts';
 import {
   LINES_MAX,
@@ -233,15 +233,18 @@ describe('TLS flags', () => {
 });
 
 describe('DER', () => {
-  it('reads what it writes, for every width of the length', () => {
-    for (const length of [0, 1, 127, 128, 255, 256, 65_535]) {
+  const sequence = (lengthHex: string, body: Buffer) => Buffer.concat([Buffer.from(`30${lengthHex}`, 'hex'), body]);
+
+  it('reads every width of the length', () => {
+    const lengths = { '00': 0, '01': 1, '7f': 127, '8180': 128, '81ff': 255, '820100': 256, '82ffff': 65_535 };
+    for (const [hex, length] of Object.entries(lengths)) {
       const body = Buffer.alloc(length, 7);
-      expect(readElement(der(Tag.OCTET_STRING, body)).body.equals(body)).toBe(true);
+      expect(readElement(sequence(hex, body)).body.equals(body)).toBe(true);
     }
   });
 
   it('refuses truncated data', () => {
-    const whole = der(Tag.SEQUENCE, der(Tag.INTEGER, Buffer.alloc(300, 1)));
+    const whole = sequence('82012c', Buffer.alloc(300, 1));
     for (let cut = 1; cut < whole.length; cut++)
       expect(() => elements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
     expect(() => readElement(Buffer.from([0x30, 0x80, 0, 0]))).toThrow('invalid DER length');
@@ -249,8 +252,10 @@ describe('DER', () => {
   });
 
   it('keeps times to the second, in both time formats', () => {
-    for (const text of ['1999-12-31T23:59:59Z', '2049-12-31T23:59:59Z', '2050-01-01T00:00:00Z']) {
-      expect(readTime(readElement(derTime(Date.parse(text))))).toBe(Date.parse(text));
-    }
+    const read = (tag: number, text: string) =>
+      readTime(readElement(Buffer.from([tag, text.length, ...Buffer.from(text)])));
+    expect(read(Tag.UTC_TIME, '991231235959Z')).toBe(Date.parse('1999-12-31T23:59:59Z'));
+    expect(read(Tag.UTC_TIME, '491231235959Z')).toBe(Date.parse('2049-12-31T23:59:59Z'));
+    expect(read(Tag.GENERALIZED_TIME, '20500101000000Z')).toBe(Date.parse('2050-01-01T00:00:00Z'));
   });
 });

@@ -20,8 +20,8 @@ afterEach(async () => {
 });
 
 describe('a self-signed certificate', () => {
-  it('is valid for the given hosts and years', () => {
-    const { cert } = makeSelfSigned(['10.0.0.1', '::1', 'm.example'], 30, NOW_MS);
+  it('is valid for the given hosts and years', async () => {
+    const { cert } = await makeSelfSigned(['10.0.0.1', '::1', 'm.example'], 30, NOW_MS);
     const certificate = new X509Certificate(cert);
     expect(certificate.subjectAltName).toBe('IP Address:10.0.0.1, IP Address:0:0:0:0:0:0:0:1, DNS:m.example');
     expect(certificate.checkIP('::1')).toBe('::1');
@@ -29,30 +29,33 @@ describe('a self-signed certificate', () => {
     expect(certificate.checkHost('n.example')).toBeUndefined();
     expect(Date.parse(certificate.validTo)).toBe(NOW_MS + 30 * 365 * DAY_MS);
     expect(certificate.verify(certificate.publicKey)).toBe(true);
-    expect(new X509Certificate(makeSelfSigned([], 1, NOW_MS).cert).serialNumber).not.toBe(certificate.serialNumber);
+    expect(new X509Certificate((await makeSelfSigned([], 1, NOW_MS)).cert).serialNumber).not.toBe(
+      certificate.serialNumber,
+    );
   });
 
-  it.skipIf(!hasOpenssl)('passes the strict verification of openssl for servers and clients', () => {
-    const path = folder().write('cert', makeSelfSigned(['127.0.0.1'], 1, NOW_MS).cert);
+  it.skipIf(!hasOpenssl)('passes the strict verification of openssl for servers and clients', async () => {
+    const path = folder().write('cert', (await makeSelfSigned(['127.0.0.1'], 1, NOW_MS)).cert);
     for (const purpose of ['sslserver', 'sslclient']) {
       const args = ['verify', '-x509_strict', '-purpose', purpose, '-verify_ip', '127.0.0.1', '-CAfile', path, path];
       expect(execFileSync('openssl', args).toString()).toContain(': OK');
     }
   });
 
-  it('is reused as long as it is valid', () => {
+  it('is reused as long as it is valid', async () => {
     const path = join(folder().path, 'fixtures', 'client');
-    const made = selfSignedFiles(path, ['127.0.0.1'], 1, NOW_MS);
+    const made = await selfSignedFiles(path, ['127.0.0.1'], 1, NOW_MS);
     const text = () => readFileSync(made.certFile, 'utf8');
     const first = text();
     expect(statSync(made.keyFile).mode & 0o777).toBe(0o600);
     expect(made.madeUntil?.getTime()).toBe(NOW_MS + 365 * DAY_MS);
-    const again = (hosts: string[], nowMs: number) => selfSignedFiles(path, hosts, 1, nowMs).madeUntil !== undefined;
-    expect(again(['127.0.0.1'], NOW_MS + 363 * DAY_MS)).toBe(false);
+    const again = async (hosts: string[], nowMs: number) =>
+      (await selfSignedFiles(path, hosts, 1, nowMs)).madeUntil !== undefined;
+    expect(await again(['127.0.0.1'], NOW_MS + 363 * DAY_MS)).toBe(false);
     expect(text()).toBe(first);
-    expect(again(['127.0.0.1', 'm.example'], NOW_MS)).toBe(true);
+    expect(await again(['127.0.0.1', 'm.example'], NOW_MS)).toBe(true);
     expect(text()).not.toBe(first);
-    expect(again(['127.0.0.1'], NOW_MS + 364 * DAY_MS + 1)).toBe(true);
+    expect(await again(['127.0.0.1'], NOW_MS + 364 * DAY_MS + 1)).toBe(true);
   });
 });
 

@@ -32,19 +32,19 @@ export async function firstAccess(
   founds: boolean,
   world: FirstAccessWorld,
 ): Promise<((signal: AbortSignal) => Promise<void>) | undefined> {
-  if (password === undefined) return undefined;
-  const { machine, passwords, log } = world;
-  if (!founds || !isUntouched(machine)) {
-    if (!machine.auth.enabled) {
-      log.warn(
-        'ETCD_ROOT_PASSWORD is ignored: it only applies when a new cluster starts for the first time. ' +
-          'Authentication is disabled; to enable it, run rosterctl auth enable',
-      );
-    }
-    return undefined;
-  }
+  const { machine, passwords } = world;
+  if (password === undefined || !founds || !isUntouched(machine)) return undefined;
   const hash = await hashPassword(passwords, password);
   return (signal) => protect(hash, world, signal);
+}
+
+/** Call only after the member has caught up. Until then, it cannot know whether authentication is enabled. */
+export function warnOfIgnoredPassword({ machine, log }: FirstAccessWorld): void {
+  if (machine.auth.enabled) return;
+  log.warn(
+    'ETCD_ROOT_PASSWORD is ignored: it only applies when a new cluster starts for the first time. ' +
+      'Authentication is disabled; to enable it, run rosterctl auth enable',
+  );
 }
 
 /** Also true if {@link protect} was interrupted. */

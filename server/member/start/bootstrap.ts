@@ -41,7 +41,7 @@ export interface BootstrapFlags extends InitialFlags {
  */
 export async function bootstrap(flags: BootstrapFlags, ask: AskCluster, log: Logger): Promise<Bootstrap> {
   const { members, own } = initialMembers(flags);
-  return flags['initial-cluster-state'] === 'new' ? found(flags, members, own, ask) : join(members, own, ask, log);
+  return flags['initial-cluster-state'] === 'new' ? found(flags, members, own, ask, log) : join(members, own, ask, log);
 }
 
 /**
@@ -75,19 +75,21 @@ async function found(
   initial: readonly InitialMember[],
   own: InitialMember,
   ask: AskCluster,
+  log: Logger,
 ): Promise<Bootstrap> {
   const cluster = clusterId(initial.map(({ id }) => id));
   const others = initial.filter((member) => member !== own).flatMap(({ peerUrls }) => peerUrls);
   const answers = await Promise.allSettled(others.map((url) => ask(url, FOUNDER_TIMEOUT_MS)));
-  for (const answer of answers) {
-    if (answer.status === 'rejected' || answer.value.clusterId !== cluster) continue;
-    // This member has voted before and has lost its log. With the same ID it could vote twice in one term.
-    const before = answer.value.members.find(({ ID }) => ID === own.id);
-    if (before !== undefined && before.clientURLs.length > 0) {
-      throw refusal(
-        `member ${hex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing`,
-      );
-    }
+  const entries = answers
+    .flatMap((answer) => (answer.status === 'fulfilled' && answer.value.clusterId === cluster ? [answer.value] : []))
+    .map(({ members }) => members.find(({ ID }) => ID === own.id));
+  // The cluster has removed this founder, so the member can only be its replacement.
+  if (entries.includes(undefined)) return join(initial, own, ask, log);
+  // This member has voted before and has lost its log. With the same ID it could vote twice in one term.
+  if (entries.some((entry) => entry!.clientURLs.length > 0)) {
+    throw refusal(
+      `member ${hex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing, or run roster join ENDPOINT --replace ${flags.name}`,
+    );
   }
   return asFounders({ memberId: own.id, clusterId: cluster }, initial);
 }

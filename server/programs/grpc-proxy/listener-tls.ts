@@ -13,7 +13,7 @@ export async function openListenerTls(flags: ProxyFlags, host: string, log: Logg
   if (own.certFile === '') {
     if (!flags['auto-tls']) return undefined;
     const folder = join(flags['data-dir'], 'fixtures', 'proxy');
-    const made = selfSignedFiles(
+    const made = await selfSignedFiles(
       folder,
       [host === '' ? 'localhost' : host],
       flags['self-signed-cert-validity'],

@@ -1,180 +1,49 @@
-/**
- * `roster init`: writes the configuration file and the systemd unit of a member. Asks on a terminal for what the flags
- * do not say.
- */
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
-import { hostname } from 'node:os';
-import { basename, dirname, resolve } from 'node:path';
-import { createInterface } from 'node:readline/promises';
-import { GrpcStatus, otherError } from '../../../core/errors.ts';
+/** `roster init`: writes the settings of a service on this host. */
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
-import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
-import { flag, list, literal, text, whole } from '../../../lib/flags/values.ts';
-import { isExecutable } from '../../config/package-files.ts';
-import { readServeFlags } from '../../config/serve-flags.ts';
-import { isHost, type Plan, parseMembers, settingsOf } from './settings.ts';
-import { isInHome, unitText } from './unit.ts';
+import { memberFlags } from '../setup/member-setup.ts';
+import { serviceFlags } from '../setup/services.ts';
+import { clientFlags, initClient } from './client.ts';
+import { initMember } from './member.ts';
+import { type Ask, initOwnUnit, ownUnitFlags } from './own-unit.ts';
 
-const LOCAL = '127.0.0.1';
-/** Names of the members if the command asks. */
-const NAMES = ['a', 'b', 'c'];
+const HELP = `usage: roster init member [flags]
+       roster init agent --endpoints LIST [flags]
+       roster init renderer --endpoints LIST [flags]
+       roster init backup --endpoints LIST [flags]
 
-const flags = {
-  name: text('', 'name of this member (default: the hostname)'),
-  address: text('', `address that other hosts use to reach this member (default: ${LOCAL}, local access only)`),
-  members: list('all cluster members, including this one, as NAME=ADDRESS; use instead of --address'),
-  'client-port': whole(2379, 1, 65_535, 'port for client traffic'),
-  'peer-port': whole(2380, 1, 65_535, 'port for peer traffic'),
-  'data-dir': literal('/var/lib/roster', 'data directory'),
-  config: literal('/etc/roster/roster.yaml', 'configuration file to write'),
-  unit: literal('/etc/systemd/system/roster.service', 'systemd unit file to write; leave empty to skip the unit'),
-  user: text('roster', 'user that the systemd service runs as'),
-  force: flag(false, 'overwrite existing files'),
-} as const satisfies FlagTable;
+Configures a packaged service in /etc/default, keeping unrelated settings, and
+prints the command to start it. To create a cluster, run this on each member:
 
-const HELP = `usage: roster init [flags]
+  roster init member --tls DIR --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
 
-Generates a member's configuration file and systemd unit, then prints the
-commands to start it. In a terminal, prompts for the cluster members unless
---name, --address, or --members is set.
+With --tls, a new cluster starts with authentication enabled, and root logs in
+by certificate. To add a member to a running cluster, use roster join.
 
-For a three-member cluster, run this on each host with that host's --name:
+Flags for all services:
+${describeFlags(serviceFlags)}
 
-  roster init --name a --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
+Flags for a member:
+${describeFlags(Object.fromEntries(Object.entries(memberFlags).filter(([name]) => !(name in serviceFlags))))}
 
-${describeFlags(flags)}
+Flags for the other services:
+${describeFlags(clientFlags)}
+
+Without a subcommand, generates a YAML file and a separate unit for a member
+without TLS. In a terminal, prompts for the members unless --name, --address,
+or --members is set.
+
+Flags without a subcommand:
+${describeFlags(ownUnitFlags)}
 `;
 
-/** Asks for a value; an empty answer means `initial`. */
-export type Ask = (question: string, initial: string) => Promise<string>;
-
 /** Returns the text for standard output. Rejects with a UsageError or RosterError. */
-export async function runInit(
-  args: readonly string[],
-  ask: Ask | undefined = process.stdin.isTTY ? askOnTerminal : undefined,
-): Promise<string> {
+export async function runInit(args: readonly string[], ask?: Ask): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
-  const { values, given } = parseFlags(flags, args, {});
-  const isTold = (['name', 'address', 'members'] as const).some((name) => given.has(name));
-  const plan = planOf(values, isTold || ask === undefined ? undefined : await askForMembers(ask));
-  const settings = settingsOf(plan);
-  // Checks what the flags above leave open, such as the characters of a name.
-  readServeFlags(
-    Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
-    {},
-  );
-  const configFile = resolve(values.config);
-  const files = new Map([[configFile, configText(settings, configFile)]]);
-  const unit = values.unit === '' ? undefined : resolve(values.unit);
-  if (unit !== undefined) files.set(unit, await unitText({ configFile, dataDir: plan.dataDir, user: values.user }));
-  writeFiles(files, values.force);
-  return `${[...files.keys()].map((path) => `wrote ${path}\n`).join('')}\n${nextSteps(plan, values, configFile)}`;
-}
-
-function planOf(values: FlagValues<typeof flags>, asked?: Pick<Plan, 'name' | 'members'>): Plan {
-  const plan = {
-    dataDir: resolve(values['data-dir']),
-    clientPort: values['client-port'],
-    peerPort: values['peer-port'],
-  };
-  if (asked !== undefined) return { ...plan, ...asked };
-  const { address, members: words } = values;
-  const name = values.name || hostname();
-  if (words.length === 0) {
-    const host = address || LOCAL;
-    if (!isHost(host))
-      throw new UsageError(`invalid --address ${JSON.stringify(host)}: expected an IP address or a hostname`);
-    return { ...plan, name, members: new Map([[name, host]]) };
-  }
-  if (address !== '') throw new UsageError("--members already includes this member's address; remove --address");
-  const members = parseMembers(words);
-  if (!members.has(name)) throw new UsageError(`this member's name, ${name}, is not listed in --members; set --name`);
-  return { ...plan, name, members };
-}
-
-async function askForMembers(ask: Ask): Promise<Pick<Plan, 'name' | 'members'>> {
-  const until = async (question: string, initial: string, fits: (answer: string) => boolean): Promise<string> => {
-    for (;;) {
-      const answer = await ask(question, initial);
-      if (fits(answer)) return answer;
-    }
-  };
-  const count = await until('Number of members: 1, or 3 to tolerate one failure', '1', (text) => /^[13]$/.test(text));
-  if (count === '1') {
-    const address = await until('Address that other hosts use to reach this member', LOCAL, isHost);
-    return { name: hostname(), members: new Map([[hostname(), address]]) };
-  }
-  const members = new Map<string, string>();
-  for (const name of NAMES) members.set(name, await until(`Address of member ${name}`, '', isHost));
-  const name = await until('Which member runs on this host', NAMES[0]!, (text) => members.has(text));
-  return { name, members };
-}
-
-/** Ctrl-C and Ctrl-D end the command. */
-async function askOnTerminal(question: string, initial: string): Promise<string> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  const closed = new AbortController();
-  terminal.once('close', () => closed.abort());
-  try {
-    const hint = initial === '' ? '' : ` [${initial}]`;
-    return (await terminal.question(`${question}${hint}: `, { signal: closed.signal })).trim() || initial;
-  } catch (error) {
-    throw otherError(GrpcStatus.CANCELLED, 'canceled; no files were written', { cause: error });
-  } finally {
-    terminal.close();
-  }
-}
-
-function configText(settings: Readonly<Record<string, string>>, path: string): string {
-  const lines = Object.entries(settings).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
-  return `# Flags for roster serve. Validate with: roster config check --config-file ${path}\n${lines.join('\n')}\n`;
-}
-
-/** Writes all files, or none if one exists. */
-function writeFiles(files: ReadonlyMap<string, string>, force: boolean): void {
-  const existing = [...files.keys()].filter((path) => !force && existsSync(path));
-  if (existing.length > 0)
-    throw otherError(
-      GrpcStatus.ALREADY_EXISTS,
-      `cannot overwrite existing files: ${existing.join(', ')}; nothing was written. Use --force to overwrite them`,
-    );
-  for (const [path, content] of files) {
-    try {
-      mkdirSync(dirname(path), { recursive: true });
-      writeFileSync(path, content);
-    } catch (error) {
-      const text = `cannot write ${path}: ${(error as Error).message}; run as root, or choose different paths with --config and --unit`;
-      throw otherError(GrpcStatus.PERMISSION_DENIED, text, { cause: error });
-    }
-  }
-}
-
-function nextSteps(plan: Plan, values: FlagValues<typeof flags>, configFile: string): string {
-  const { user } = values;
-  const own = plan.dataDir !== flags['data-dir'].initial;
-  const start =
-    values.unit === ''
-      ? [`roster serve --config-file ${configFile}`]
-      : [
-          ...(user === 'root' ? [] : [`id ${user} || useradd --system ${user}`]),
-          ...(own ? [`install --directory --owner ${user} --mode 700 ${plan.dataDir}`] : []),
-          'systemctl daemon-reload',
-          `systemctl enable --now ${basename(values.unit, '.service')}`,
-        ];
-  const members = [...plan.members].map(([name, address]) => `${name}=${address}`).join(',');
-  const others = [...plan.members.keys()]
-    .filter((name) => name !== plan.name)
-    .map((name) => `roster init --name ${name} --members ${members}`);
-  const block = (title: string, commands: readonly string[]) =>
-    commands.length === 0 ? [] : [`${title}\n${commands.map((command) => `  ${command}\n`).join('')}`];
-  return [
-    ...block('To start this member:', start),
-    ...block('On the other hosts, run:', others),
-    ...(values.unit !== '' && isInHome()
-      ? [
-          `The systemd service cannot read home directories: ${isExecutable() ? 'move roster to /usr/local/bin and rerun this command with --force' : 'install Node.js and Roster system-wide'}.\n`,
-        ]
-      : []),
-  ].join('\n');
+  const [role = '-', ...rest] = args;
+  if (role === 'member') return initMember(rest);
+  if (role === 'agent' || role === 'renderer' || role === 'backup') return initClient(role, rest);
+  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|env-file)(?:=|$)/.test(arg));
+  if (role.startsWith('-') && !needsRole) return initOwnUnit(args, ask);
+  throw new UsageError('expected member, agent, renderer or backup after roster init');
 }

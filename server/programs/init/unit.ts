@@ -1,8 +1,8 @@
 /** Makes the systemd unit of a member from the one in packaging/systemd, for this installation. */
 import { readPackageFile, rosterCommand } from '../../config/package-files.ts';
+import { DATA_DIR } from '../setup/addresses.ts';
 
 const UNIT = 'packaging/systemd/roster.service';
-const STATE_FOLDER = '/var/lib/roster';
 
 export interface UnitOptions {
   readonly configFile: string;
@@ -18,7 +18,7 @@ export async function unitText({ configFile, dataDir, user }: UnitOptions): Prom
     // The configuration file replaces variables.
     .replace(/^Environment=ETCD_.*\n/m, '')
     .replace(/^ExecStart=.*$/m, () => `ExecStart=${command}`);
-  if (dataDir === STATE_FOLDER) return lines;
+  if (dataDir === DATA_DIR) return lines;
   return lines.replace(/^StateDirectory=.*\nStateDirectoryMode=.*$/m, () => `ReadWritePaths=${unitWord(dataDir)}`);
 }
 

@@ -8,7 +8,7 @@ import type { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { unhealthyReason } from '../../api/monitoring/probes.ts';
 import type { Schemas } from '../../api/schemas/schemas.ts';
 import { readAuthToken, weakSecret } from '../../api/security/auth-token.ts';
-import { firstAccess } from '../../api/security/first-access.ts';
+import { firstAccess, warnOfIgnoredPassword } from '../../api/security/first-access.ts';
 import { commitRootPassword } from '../../api/security/root-password-reset.ts';
 import { Security } from '../../api/security/security.ts';
 import type { Logger } from '../../config/log.ts';
@@ -24,6 +24,7 @@ import type { Problem } from '../../member/problems/problem.ts';
 import { keepLogging, problemsOf } from '../../member/problems/sources.ts';
 import { hastenElection } from '../../member/start/election-advance.ts';
 import type { Storage } from '../../member/start/open-storage.ts';
+import { promoteSelf } from '../../member/start/promotion.ts';
 import { publish } from '../../member/start/publication.ts';
 import { whenReady } from '../../member/start/readiness.ts';
 import { refuseDirectoryOfOther } from '../../member/start/rejoin.ts';
@@ -228,6 +229,8 @@ export class Server implements RunningServer {
     await this.#listeners.listen();
     this.#announce();
     for (const warning of this.#accessWarnings) this.#log.warn(warning);
+    // Last, because a voter that then failed to start could cost the cluster its quorum.
+    if (this.#flags['auto-promote']) void this.#promote(end);
   }
 
   isAlive(): boolean {
@@ -308,11 +311,11 @@ export class Server implements RunningServer {
   async #ready(end: AbortSignal): Promise<void> {
     const { machine } = this.#storage;
     const node = this.#node;
-    const protect = await firstAccess(
-      this.#options.access?.rootPassword,
-      this.#flags['initial-cluster-state'] === 'new',
-      { machine, node, passwords: this.#security.passwords, log: this.#log },
-    );
+    const password = this.#options.access?.rootPassword;
+    // A joining member knows no voters yet, whatever its flags say.
+    const founds = this.#flags['initial-cluster-state'] === 'new' && machine.confState.voters.length > 0;
+    const access = { machine, node, passwords: this.#security.passwords, log: this.#log };
+    const protect = await firstAccess(password, founds, access);
     await whenReady(
       {
         node,
@@ -325,7 +328,10 @@ export class Server implements RunningServer {
           await protect?.(this.#ending.signal);
           await this.#commitRootPassword();
         },
-        onJoined: () => this.#join(),
+        onJoined: () => {
+          if (password !== undefined) warnOfIgnoredPassword(access);
+          this.#join();
+        },
         onProgress: (status) => this.#options.onProgress?.(status),
         reachable: () => this.#reachable().map(({ name }) => name),
       },
@@ -340,6 +346,12 @@ export class Server implements RunningServer {
       { dataDir: this.#flags['data-dir'], auth: this.#storage.machine.auth, node: this.#node, log, onReset },
       this.#ending.signal,
     ).catch((error: unknown) => log.error({ error }, 'cannot complete the root password reset'));
+  }
+
+  async #promote(end: AbortSignal): Promise<void> {
+    const { machine, identity } = this.#storage;
+    await this.joined;
+    await promoteSelf(identity.memberId, { node: this.#node, machine, log: this.#log }, end);
   }
 
   #publish(): Promise<void> {

@@ -53,7 +53,7 @@ async function openSide(flags: MemberTlsFlags, prefix: '' | 'peer-', log: Logger
   const secure = urls.some(isSecureUrl);
   const automatic = flags[`${prefix}auto-tls`] && paths.certFile === '' && secure;
   if (automatic) {
-    const made = selfSigned(flags, prefix, urls, log);
+    const made = await selfSigned(flags, prefix, urls, log);
     return openTlsFiles({ ...paths, ...made }, { ...policyOf(flags, prefix), selfSigned: true }, log);
   }
   if (Object.values(paths).every((path) => path === '')) return undefined;
@@ -90,15 +90,15 @@ function policyOf(flags: MemberTlsFlags, prefix: '' | 'peer-'): Partial<TlsPolic
   };
 }
 
-function selfSigned(
+async function selfSigned(
   flags: MemberTlsFlags,
   prefix: '' | 'peer-',
   urls: readonly string[],
   log: Logger,
-): Pick<TlsPaths, 'certFile' | 'keyFile'> {
+): Promise<Pick<TlsPaths, 'certFile' | 'keyFile'>> {
   const folder = join(flags['data-dir'], 'fixtures', prefix === '' ? 'client' : 'peer');
   const hosts = [...new Set(urls.map((url) => requestTo(url, '/').url.hostname.replace(/^\[|\]$/g, '')))];
-  const { certFile, keyFile, madeUntil } = selfSignedFiles(
+  const { certFile, keyFile, madeUntil } = await selfSignedFiles(
     folder,
     hosts,
     flags['self-signed-cert-validity'],

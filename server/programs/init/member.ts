@@ -1,0 +1,31 @@
+/** `roster init member`: configures the packaged unit as a member of a new cluster. */
+import { randomBytes } from 'node:crypto';
+import { parseFlags } from '../../../lib/flags/table.ts';
+import { membersOf } from '../setup/addresses.ts';
+import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
+import { SERVICES } from '../setup/services.ts';
+
+const EXISTING_DATA = `
+The data directory already belongs to a cluster. These settings change neither
+its membership nor its users, and do not enable authentication.
+`;
+
+export async function initMember(args: readonly string[]): Promise<string> {
+  const { values } = parseFlags(memberFlags, args, {});
+  const { name, address } = identify(values);
+  const setup = new MemberSetup(values, name, membersOf(name, values, address));
+  const { file } = setup;
+  const isNew = setup.readIdentity() === undefined;
+  setup.setFounders(values);
+  // This enables authentication before the first client connects. Root logs in by certificate, so the members need not
+  // agree on a password, and none has to be distributed.
+  if (values.tls !== '' && file.variables.ETCD_ROOT_PASSWORD_FILE === undefined && isNew) {
+    file.setDefault('ETCD_ROOT_PASSWORD', randomBytes(24).toString('base64url'));
+  }
+  await setup.save();
+  const { unit } = SERVICES.member;
+  // The unit is not ready before a quorum has started.
+  const startUnit = `systemctl ${isNew ? 'enable --now' : 'restart'} --no-block ${unit}`;
+  const start = setup.isPackaged ? startUnit : `roster serve --env-file ${file.path}`;
+  return `wrote ${file.path}\n${isNew ? '' : EXISTING_DATA}\nTo start this member:\n  ${start}\n`;
+}

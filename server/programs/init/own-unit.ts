@@ -1,0 +1,172 @@
+/** `roster init` without a subcommand: writes a member's configuration file and a systemd unit that reads it. */
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { basename, dirname, resolve } from 'node:path';
+import { createInterface } from 'node:readline/promises';
+import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
+import { flag, literal, text } from '../../../lib/flags/values.ts';
+import { isExecutable } from '../../config/package-files.ts';
+import { readServeFlags } from '../../config/serve-flags.ts';
+import {
+  addressFlags,
+  DATA_DIR,
+  initialCluster,
+  isHost,
+  LOCAL,
+  membersOf,
+  type Plan,
+  RETENTION,
+  urlSettings,
+} from '../setup/addresses.ts';
+import { LOCAL_MEMBER_UNIT } from '../setup/services.ts';
+import { isInHome, unitText } from './unit.ts';
+
+const PACKAGED_UNIT = '/usr/lib/systemd/system/roster.service';
+/** Names of the members if the command asks. */
+const NAMES = ['a', 'b', 'c'];
+
+export const ownUnitFlags = {
+  config: literal('/etc/roster/roster.yaml', 'configuration file to write'),
+  unit: literal(LOCAL_MEMBER_UNIT, 'systemd unit file to write; leave empty to skip the unit'),
+  user: text('roster', 'user that the systemd service runs as'),
+} as const satisfies FlagTable;
+
+const flags = {
+  ...addressFlags,
+  ...ownUnitFlags,
+  'data-dir': literal(DATA_DIR, 'data directory'),
+  force: flag(false, 'overwrite existing files'),
+} as const satisfies FlagTable;
+
+/** Asks for a value; an empty answer means `initial`. */
+export type Ask = (question: string, initial: string) => Promise<string>;
+
+/** Returns the text for standard output. Rejects with a UsageError or RosterError. */
+export async function initOwnUnit(
+  args: readonly string[],
+  ask: Ask | undefined = process.stdin.isTTY ? askOnTerminal : undefined,
+): Promise<string> {
+  const { values, given } = parseFlags(flags, args, {});
+  const isTold = (['name', 'address', 'members'] as const).some((name) => given.has(name));
+  const plan = planOf(values, isTold || ask === undefined ? undefined : await askForMembers(ask));
+  const settings = {
+    name: plan.name,
+    'data-dir': plan.dataDir,
+    ...urlSettings(plan),
+    'initial-cluster': initialCluster(plan),
+    'auto-compaction-retention': RETENTION,
+  };
+  // Checks what the flags above leave open, such as the characters of a name.
+  readServeFlags(
+    Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
+    {},
+  );
+  const configFile = resolve(values.config);
+  const files = new Map([[configFile, configText(settings, configFile)]]);
+  const unit = values.unit === '' ? undefined : resolve(values.unit);
+  if (unit !== undefined) files.set(unit, await unitText({ configFile, dataDir: plan.dataDir, user: values.user }));
+  writeFiles(files, values.force);
+  return `${[...files.keys()].map((path) => `wrote ${path}\n`).join('')}\n${nextSteps(plan, values, configFile)}`;
+}
+
+function planOf(values: FlagValues<typeof flags>, asked?: Pick<Plan, 'name' | 'members'>): Plan {
+  const plan = {
+    dataDir: resolve(values['data-dir']),
+    clientPort: values['client-port'],
+    peerPort: values['peer-port'],
+    scheme: 'http',
+  } as const;
+  if (asked !== undefined) return { ...plan, ...asked };
+  const name = values.name || hostname();
+  return { ...plan, name, members: membersOf(name, values) };
+}
+
+async function askForMembers(ask: Ask): Promise<Pick<Plan, 'name' | 'members'>> {
+  const until = async (question: string, initial: string, fits: (answer: string) => boolean): Promise<string> => {
+    for (;;) {
+      const answer = await ask(question, initial);
+      if (fits(answer)) return answer;
+    }
+  };
+  const count = await until('Number of members: 1, or 3 to tolerate one failure', '1', (text) => /^[13]$/.test(text));
+  if (count === '1') {
+    const address = await until('Address that other hosts use to reach this member', LOCAL, isHost);
+    return { name: hostname(), members: new Map([[hostname(), address]]) };
+  }
+  const members = new Map<string, string>();
+  for (const name of NAMES) members.set(name, await until(`Address of member ${name}`, '', isHost));
+  const name = await until('Which member runs on this host', NAMES[0]!, (text) => members.has(text));
+  return { name, members };
+}
+
+/** Ctrl-C and Ctrl-D end the command. */
+async function askOnTerminal(question: string, initial: string): Promise<string> {
+  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  const closed = new AbortController();
+  terminal.once('close', () => closed.abort());
+  try {
+    const hint = initial === '' ? '' : ` [${initial}]`;
+    return (await terminal.question(`${question}${hint}: `, { signal: closed.signal })).trim() || initial;
+  } catch (error) {
+    throw otherError(GrpcStatus.CANCELLED, 'canceled; no files were written', { cause: error });
+  } finally {
+    terminal.close();
+  }
+}
+
+function configText(settings: Readonly<Record<string, string>>, path: string): string {
+  const lines = Object.entries(settings).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
+  return `# Flags for roster serve. Validate with: roster config check --config-file ${path}\n${lines.join('\n')}\n`;
+}
+
+/** Writes all files, or none if one exists. */
+function writeFiles(files: ReadonlyMap<string, string>, force: boolean): void {
+  const existing = [...files.keys()].filter((path) => !force && existsSync(path));
+  if (existing.length > 0)
+    throw otherError(
+      GrpcStatus.ALREADY_EXISTS,
+      `cannot overwrite existing files: ${existing.join(', ')}; nothing was written. Use --force to overwrite them`,
+    );
+  for (const [path, content] of files) {
+    try {
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, content);
+    } catch (error) {
+      const text = `cannot write ${path}: ${(error as Error).message}; run as root, or choose different paths with --config and --unit`;
+      throw otherError(GrpcStatus.PERMISSION_DENIED, text, { cause: error });
+    }
+  }
+}
+
+function nextSteps(plan: Plan, values: FlagValues<typeof flags>, configFile: string): string {
+  const { user } = values;
+  const own = plan.dataDir !== flags['data-dir'].initial;
+  const start =
+    values.unit === ''
+      ? [`roster serve --config-file ${configFile}`]
+      : [
+          ...(user === 'root' ? [] : [`id ${user} || useradd --system ${user}`]),
+          ...(own ? [`install --directory --owner ${user} --mode 700 ${plan.dataDir}`] : []),
+          'systemctl daemon-reload',
+          `systemctl enable --now ${basename(values.unit, '.service')}`,
+        ];
+  const members = [...plan.members].map(([name, address]) => `${name}=${address}`).join(',');
+  const others = [...plan.members.keys()]
+    .filter((name) => name !== plan.name)
+    .map((name) => `roster init --name ${name} --members ${members}`);
+  const block = (title: string, commands: readonly string[]) =>
+    commands.length === 0 ? [] : [`${title}\n${commands.map((command) => `  ${command}\n`).join('')}`];
+  return [
+    ...block('To start this member:', start),
+    ...block('On the other hosts, run:', others),
+    ...(values.unit === LOCAL_MEMBER_UNIT && existsSync(PACKAGED_UNIT)
+      ? ['This unit overrides the packaged unit, which roster init member configures.\n']
+      : []),
+    ...(values.unit !== '' && isInHome()
+      ? [
+          `The systemd service cannot read home directories: ${isExecutable() ? 'move roster to /usr/local/bin and rerun this command with --force' : 'install Node.js and Roster system-wide'}.\n`,
+        ]
+      : []),
+  ].join('\n');
+}

@@ -1,0 +1,96 @@
+/** `roster join`: adds this host to a running cluster. */
+import { Client } from '../../../client/client.ts';
+import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import {
+  chooseLogin,
+  loadCredentials,
+  loadTls,
+  splitEndpoints,
+  withEtcdctlVariables,
+} from '../../../lib/flags/connection.ts';
+import type { Environment } from '../../../lib/flags/environment.ts';
+import { describeFlags } from '../../../lib/flags/help.ts';
+import { type FlagTable, type FlagValues, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
+import { duration, list, literal, text } from '../../../lib/flags/values.ts';
+import { checkAddress, endpointUrl, parseMembers } from '../setup/addresses.ts';
+import { bundleFiles } from '../setup/bundle.ts';
+import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
+import { Join } from './join.ts';
+
+const flags = {
+  replace: text('', 'name or ID of a dead member to remove first'),
+  ...memberFlags,
+  members: list(
+    'for an init container with --env-file: the members that bootstrap the cluster instead of joining it, as NAME=ADDRESS',
+  ),
+  cacert: literal('', 'CA certificates for verifying the cluster (default: from --tls)'),
+  cert: literal('', 'client certificate of a user with the root role'),
+  key: literal('', 'private key for --cert'),
+  user: literal('', 'user with the root role, as NAME or NAME:PASSWORD'),
+  'password-file': literal('', 'file that contains the password for --user'),
+  timeout: duration(300_000, 0, 'how long to wait for the cluster and for the promotion'),
+} as const satisfies FlagTable;
+
+const HELP = `usage: roster join ENDPOINT[,ENDPOINT]... [flags]
+
+Adds this host to a running cluster as a learner, writes /etc/default/roster,
+starts the service, and waits until the member has caught up and votes. If the
+command is interrupted, repeat it. It never deletes a data directory.
+
+  roster join 10.0.0.1 --name d --address 10.0.0.4
+  roster join 10.0.0.1 --replace c --tls DIR --cert root.pem --key root.key
+
+Credentials can also be set with the ETCDCTL_* variables, and are not saved.
+
+${describeFlags(flags)}`;
+
+/** Rejects with a UsageError or RosterError. */
+export async function runJoin(
+  args: readonly string[],
+  environment: Environment,
+  report: (line: string) => void,
+): Promise<void> {
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return report(HELP);
+  const { operands, flagArgs } = splitOperands(flags, args);
+  const { values } = parseFlags(flags, flagArgs, {});
+  const endpoints = operands.flatMap(splitEndpoints);
+  if (endpoints.length === 0) throw new UsageError('roster join requires the address of a running member');
+  const founders = parseMembers(values.members);
+  if (founders.size > 0 && (values['env-file'] === '' || values.replace !== '')) {
+    throw new UsageError('--members requires --env-file, and cannot be combined with --replace');
+  }
+  const { name, address } = identify(values);
+  const setup = new MemberSetup(values, name, founders.has(name) ? founders : new Map([[name, checkAddress(address)]]));
+  const client = connect(endpoints, values, environment);
+  try {
+    const join = new Join({ client, setup, replace: values.replace, timeoutMs: values.timeout, report });
+    await (founders.size > 0 ? join.runAtStartup(founders.has(name)) : join.run());
+  } catch (error) {
+    if (!(error instanceof RosterError) || (error.code !== 'UserEmpty' && error.code !== 'PermissionDenied'))
+      throw error;
+    const text = 'joining requires the root role; set --cert and --key, or --user';
+    throw otherError(GrpcStatus.PERMISSION_DENIED, text, { cause: error });
+  } finally {
+    client.close();
+  }
+}
+
+function connect(addresses: readonly string[], values: FlagValues<typeof flags>, environment: Environment): Client {
+  const given = {
+    endpoints: addresses,
+    cacert: values.cacert || (values.tls === '' ? undefined : bundleFiles(values.tls).ca),
+    cert: values.cert || undefined,
+    key: values.key || undefined,
+    user: values.user || undefined,
+    passwordFile: values['password-file'] || undefined,
+  };
+  const settings = withEtcdctlVariables(given, environment);
+  // The new member will require a client certificate, even if the others do not.
+  if (values.tls !== '' && settings.cert === undefined) {
+    throw new UsageError('--tls requires the --cert and --key of a user with the root role');
+  }
+  const tls = loadTls(settings);
+  const endpoints = addresses.map((address) => endpointUrl(address, tls !== undefined));
+  return new Client({ endpoints, ...(tls && { tls }), ...loadCredentials(chooseLogin(settings)) });
+}

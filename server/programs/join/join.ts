@@ -1,0 +1,169 @@
+/**
+ * The steps of `roster join`. The member is added as a learner, which does not count toward quorum, and requests its own
+ * promotion (--auto-promote), so the cluster is safe wherever this process stops.
+ */
+import type { Client } from '../../../client/client.ts';
+import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import type { Member } from '../../../core/wire/messages.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import type { MemberSetup } from '../setup/member-setup.ts';
+import { SERVICES, systemctl } from '../setup/services.ts';
+import { type Cluster, labelOf, planJoin } from './plan.ts';
+import { checkPeerAccess, checkRemoval } from './preflight.ts';
+
+const RETRY_MS = 500;
+/** Records --replace before the removal. */
+const REPLACED = 'ROSTER_REPLACED_MEMBER';
+/** Caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
+const TRANSIENT: ReadonlySet<RosterError['code']> = new Set([
+  'TooManyLearners',
+  'MemberNotFound',
+  'MemberExist',
+  'PeerURLExist',
+  'NotSupportedForLearner',
+] as const);
+
+export interface JoinOptions {
+  readonly client: Client;
+  readonly setup: MemberSetup;
+  readonly replace: string;
+  readonly timeoutMs: number;
+  readonly report: (line: string) => void;
+}
+
+export class Join {
+  readonly #options: JoinOptions;
+  readonly #deadlineMs: number;
+  readonly #name: string;
+  readonly #peerUrl: string;
+
+  constructor(options: JoinOptions) {
+    const { flags, file } = options.setup;
+    this.#options = options;
+    this.#deadlineMs = performance.now() + options.timeoutMs;
+    this.#name = flags.name;
+    this.#peerUrl = flags['initial-advertise-peer-urls'][0]!;
+    file.set({ ETCD_AUTO_PROMOTE: 'true' }, { force: true });
+  }
+
+  async run(): Promise<void> {
+    const { setup, report } = this.#options;
+    const id = await this.#retry('the cluster', () => this.#enroll());
+    if (!setup.isPackaged) {
+      report(`The member is promoted after it catches up. To start it:\n  roster serve --env-file ${setup.file.path}`);
+      return;
+    }
+    const { unit } = SERVICES.member;
+    // A member with data may already vote, so it is never restarted.
+    systemctl('--no-block', setup.readIdentity() === undefined ? 'restart' : 'start', unit);
+    report(`waiting for ${this.#name} to catch up; for progress, run journalctl -u ${unit}`);
+    await this.#retry(this.#name, () => this.#confirmVoter(id), { quiet: true });
+    report(`${this.#name} is a voting member`);
+  }
+
+  /** For an init container, which runs at every start: members that a quorum depends on must not wait for one. */
+  async runAtStartup(isFounder: boolean): Promise<void> {
+    const { setup, report } = this.#options;
+    const mustJoin = setup.readIdentity() === undefined && (!isFounder || (await this.#wasRemoved()));
+    if (mustJoin) return this.run();
+    if (isFounder) setup.setFounders({ force: true });
+    await setup.save();
+    report(`wrote ${setup.file.path}`);
+  }
+
+  /** False if unknown. `roster serve` asks its peers again before it bootstraps. */
+  #wasRemoved(): Promise<boolean> {
+    return this.#readCluster().then(
+      ({ members }) => !members.some(({ peerURLs, isLearner }) => !isLearner && peerURLs.includes(this.#peerUrl)),
+      () => false,
+    );
+  }
+
+  /** Returns this member's ID. */
+  async #enroll(): Promise<bigint> {
+    const { client, setup, replace, report } = this.#options;
+    const { self, remove, peers } = planJoin(await this.#readCluster(), {
+      name: this.#name,
+      peerUrl: this.#peerUrl,
+      dataDir: setup.flags['data-dir'],
+      identity: setup.readIdentity(),
+      replace,
+      isResumed: setup.file.variables[REPLACED] === replace,
+    });
+    if (remove !== undefined) await checkRemoval(client, remove, peers);
+    if (self === undefined) await checkPeerAccess(setup.flags, peers);
+    // Local failures must surface before the cluster changes.
+    await this.#saveSettings(peers);
+    if (setup.isPackaged) systemctl('enable', SERVICES.member.unit);
+    if (remove !== undefined) {
+      await client.call(rpcs.memberRemove, { ID: remove.ID });
+      report(`removed member ${labelOf(remove)}`);
+    }
+    const id = self?.ID ?? (await this.#addLearner());
+    report(`wrote ${setup.file.path}`);
+    return id;
+  }
+
+  async #addLearner(): Promise<bigint> {
+    const { client, report } = this.#options;
+    const { member, members } = await client.call(rpcs.memberAdd, { peerURLs: [this.#peerUrl], isLearner: true });
+    report(`added ${this.#name} as a learner`);
+    // Another host may have joined in the meantime.
+    await this.#saveSettings(members.filter(({ ID }) => ID !== member!.ID));
+    return member!.ID;
+  }
+
+  #saveSettings(peers: readonly Member[]): Promise<void> {
+    const { setup, replace } = this.#options;
+    const entries = peers.flatMap((peer) => peer.peerURLs.map((url) => `${labelOf(peer)}=${url}`));
+    const variables = {
+      ETCD_INITIAL_CLUSTER: [...entries, `${this.#name}=${this.#peerUrl}`].sort().join(','),
+      ETCD_INITIAL_CLUSTER_STATE: 'existing',
+      [REPLACED]: replace || undefined,
+    };
+    setup.file.set(variables, { force: true });
+    return setup.save();
+  }
+
+  /** Only a voter that is in contact with a quorum serves a linearizable member list. */
+  async #confirmVoter(id: bigint): Promise<void> {
+    const { client, setup } = this.#options;
+    const endpoint = setup.flags['advertise-client-urls'][0]!;
+    const { header } = await client.memberList({ endpoint });
+    if (header?.member_id !== id) throw otherError(GrpcStatus.UNAVAILABLE, `another member is serving ${endpoint}`);
+  }
+
+  async #readCluster(): Promise<Cluster> {
+    const { header, members } = await this.#options.client.memberList();
+    return { id: header?.cluster_id ?? 0n, members };
+  }
+
+  async #retry<T>(subject: string, attempt: () => Promise<T>, { quiet = false } = {}): Promise<T> {
+    for (let reported = ''; ; await sleep(RETRY_MS)) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        const reason = `waiting for ${subject}: ${explain(error)}`;
+        if (performance.now() >= this.#deadlineMs) {
+          const text = `timed out ${reason}\nRepeat the command to resume.`;
+          throw otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause: error });
+        }
+        if (!quiet && reason !== reported) this.#options.report(reason);
+        reported = reason;
+      }
+    }
+  }
+}
+
+function isTransient(error: unknown): error is RosterError {
+  if (!(error instanceof RosterError)) return false;
+  const { code, status } = error;
+  return TRANSIENT.has(code) || status === GrpcStatus.UNAVAILABLE || status === GrpcStatus.DEADLINE_EXCEEDED;
+}
+
+function explain({ code, message }: RosterError): string {
+  if (code === 'Unhealthy') return 'a member is down; restart it, or use --replace';
+  return code === 'TooManyLearners' ? 'another learner must be promoted or removed first' : message;
+}

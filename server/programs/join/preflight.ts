@@ -1,0 +1,41 @@
+/** Checks that need the network. They run before the membership changes. */
+import type { Client } from '../../../client/client.ts';
+import type { Member } from '../../../core/wire/messages.ts';
+import { createLogger } from '../../config/log.ts';
+import type { ServeFlags } from '../../config/serve-flags.ts';
+import { fetchMembers } from '../../member/peer/peer-client.ts';
+import { openMemberTls } from '../../transport/tls/member-tls.ts';
+import { setupError } from '../setup/files.ts';
+import { labelOf } from './plan.ts';
+
+const TIMEOUT_MS = 5000;
+
+/** Connects as the new member will, which reveals a firewall or a certificate from another CA. */
+export async function checkPeerAccess(flags: ServeFlags, peers: readonly Member[]): Promise<void> {
+  const urls = peers.flatMap(({ peerURLs }) => peerURLs);
+  if (flags['peer-cert-file'] === '' && urls.every((url) => url.startsWith('https:'))) {
+    throw setupError('the members use TLS; set --tls');
+  }
+  const tls = await openMemberTls(flags, createLogger({ level: 'error', format: 'console', outputs: ['stderr'] }));
+  try {
+    await fetchMembers(urls, { tls: tls.peer, timeoutMs: TIMEOUT_MS });
+  } finally {
+    tls.close();
+  }
+}
+
+/** The leader also protects the quorum, but only with --strict-reconfig-check. */
+export async function checkRemoval(client: Client, member: Member, remaining: readonly Member[]): Promise<void> {
+  const voters = remaining.filter(({ isLearner }) => !isLearner);
+  const [isAlive, ...responses] = await Promise.all([member, ...voters].map((one) => responds(client, one)));
+  if (isAlive) throw setupError(`cannot replace ${labelOf(member)}: it is still running; stop it first`);
+  const silent = voters.filter((_, i) => !responses[i]).map(labelOf);
+  if (silent.length * 2 >= voters.length) {
+    throw setupError(`cannot replace ${labelOf(member)} without risking quorum: no response from ${silent.join(', ')}`);
+  }
+}
+
+async function responds(client: Client, { ID, clientURLs }: Member): Promise<boolean> {
+  const results = await Promise.allSettled(clientURLs.map((url) => client.status(url, { timeoutMs: TIMEOUT_MS })));
+  return results.some((result) => result.status === 'fulfilled' && result.value.header?.member_id === ID);
+}

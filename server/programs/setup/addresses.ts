@@ -1,0 +1,109 @@
+/** Derives the URLs of members from their names and addresses. */
+import { isIP } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import type { FlagTable } from '../../../lib/flags/table.ts';
+import { checkUrl, list, text, whole } from '../../../lib/flags/values.ts';
+
+export const LOCAL = '127.0.0.1';
+export const DATA_DIR = '/var/lib/roster';
+export const RETENTION = '24h';
+const CLIENT_PORT = 2379;
+
+export const addressFlags = {
+  name: text('', 'name of this member (default: the hostname)'),
+  address: text('', `address that other hosts use to reach this member (default: ${LOCAL}, local access only)`),
+  members: list('all cluster members, including this one, as NAME=ADDRESS; use instead of --address'),
+  'client-port': whole(CLIENT_PORT, 1, 65_535, 'port for client traffic'),
+  'peer-port': whole(2380, 1, 65_535, 'port for peer traffic'),
+} as const satisfies FlagTable;
+
+export interface Plan {
+  readonly name: string;
+  /** IP address or host name of every member, by name. */
+  readonly members: ReadonlyMap<string, string>;
+  readonly dataDir: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+  readonly scheme: 'http' | 'https';
+}
+
+/** The members of a new cluster, from --members or --address. Throws a UsageError. */
+export function membersOf(
+  name: string,
+  flags: { address: string; members: readonly string[] },
+  defaultAddress = LOCAL,
+): Plan['members'] {
+  if (flags.members.length === 0) return new Map([[name, checkAddress(flags.address || defaultAddress)]]);
+  if (flags.address !== '') throw new UsageError("--members already includes this member's address; remove --address");
+  const members = parseMembers(flags.members);
+  if (!members.has(name)) throw new UsageError(`this member's name, ${name}, is not listed in --members; set --name`);
+  return members;
+}
+
+export function checkAddress(address: string): string {
+  if (isHost(address)) return address;
+  throw new UsageError(`invalid --address ${JSON.stringify(address)}: expected an IP address or a hostname`);
+}
+
+/** Parses `a=10.0.0.1`. Throws a UsageError. */
+export function parseMembers(words: readonly string[]): Map<string, string> {
+  const members = new Map<string, string>();
+  for (const word of words) {
+    const [, name, address] = /^([^=]+)=([^=/]+)$/.exec(word) ?? [];
+    if (name === undefined || !isHost(address!))
+      throw new UsageError(`invalid member ${JSON.stringify(word)}: expected NAME=ADDRESS, such as a=10.0.0.1`);
+    if (members.has(name)) throw new UsageError(`two members are named ${name}`);
+    members.set(name, address!);
+  }
+  return members;
+}
+
+/** Whether `address` is an IP address or a host name, without a port. */
+export function isHost(address: string): boolean {
+  return isIP(address) !== 0 || /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(address);
+}
+
+/** The flags of `roster serve` that contain this member's URLs. */
+export function urlSettings({ name, members, clientPort, peerPort, scheme }: Plan): Record<string, string> {
+  const address = members.get(name)!;
+  const clientUrl = (host: string) => url(scheme, host, clientPort);
+  const peerUrl = (host: string) => url(scheme, host, peerPort);
+  return {
+    'listen-client-urls': listenHosts(address, true).map(clientUrl).join(','),
+    'advertise-client-urls': clientUrl(address),
+    'listen-peer-urls': listenHosts(address, false).map(peerUrl).join(','),
+    'initial-advertise-peer-urls': peerUrl(address),
+  };
+}
+
+export function initialCluster({ members, peerPort, scheme }: Plan): string {
+  return [...members].map(([name, host]) => `${name}=${url(scheme, host, peerPort)}`).join(',');
+}
+
+/** Completes `host` or `host:port` to a client URL. Throws a UsageError. */
+export function endpointUrl(endpoint: string, hasTls: boolean): string {
+  const scheme = hasTls ? 'https' : 'http';
+  if (isHost(endpoint)) return url(scheme, endpoint, CLIENT_PORT);
+  if (hasTls && endpoint.startsWith('http://')) throw new UsageError(`${endpoint} does not use TLS; use https://`);
+  return checkUrl(endpoint.includes('://') ? endpoint : `${scheme}://${endpoint}`);
+}
+
+/**
+ * The member listens on its address, and for clients on this machine also on 127.0.0.1. A host name, or an address that
+ * a router translates, belongs to no interface: then it listens on all.
+ */
+function listenHosts(address: string, forClients: boolean): string[] {
+  if (isLoopback(address)) return [address];
+  const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
+  if (!own.some((one) => one.address === address)) return ['0.0.0.0'];
+  return forClients ? [address, '127.0.0.1'] : [address];
+}
+
+export function isLoopback(address: string): boolean {
+  return address === 'localhost' || address === '::1' || (isIP(address) === 4 && address.startsWith('127.'));
+}
+
+function url(scheme: Plan['scheme'], host: string, port: number): string {
+  return `${scheme}://${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+}

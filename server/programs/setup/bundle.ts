@@ -1,0 +1,67 @@
+/** A bundle is the directory with the TLS files of one member or user. `roster tls` writes it, and services read it. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { isIP, SocketAddress } from 'node:net';
+import { resolve } from 'node:path';
+import { readParsed, setupError } from './files.ts';
+
+/** The client port and the peer port have separate CAs. These prefixes begin the names of their files and flags. */
+export const SIDES = ['', 'peer-'] as const;
+export type Side = (typeof SIDES)[number];
+
+export interface Holder {
+  readonly kind: 'member' | 'client';
+  readonly name: string;
+  /** A member's DNS names and IP addresses. */
+  readonly hosts: readonly string[];
+}
+
+export function sidesOf(kind: Holder['kind']): readonly Side[] {
+  return kind === 'member' ? SIDES : [''];
+}
+
+export function bundleFiles(directory: string, side: Side = ''): { ca: string; cert: string; key: string } {
+  const path = (name: string) => resolve(directory, `${side}${name}.pem`);
+  return { ca: path('ca'), cert: path('cert'), key: path('key') };
+}
+
+/** Returns at least one certificate. */
+export function readCertificates(path: string): X509Certificate[] {
+  return readParsed(path, (text) => {
+    const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
+    if (blocks === null) throw new Error('no certificate in PEM format');
+    return blocks.map((block) => new X509Certificate(block));
+  });
+}
+
+export function readCertificate(directory: string, side: Side = ''): X509Certificate {
+  return readCertificates(bundleFiles(directory, side).cert)[0]!;
+}
+
+export function readHolder(directory: string): Holder {
+  const kind = existsSync(bundleFiles(directory, 'peer-').cert) ? 'member' : 'client';
+  const { subject = '', subjectAltName = '' } = readCertificate(directory, kind === 'member' ? 'peer-' : '');
+  const hosts = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)].map(([, address]) =>
+    isIP(address!) === 6 ? new SocketAddress({ address, family: 'ipv6' }).address : address!,
+  );
+  return { kind, name: /^CN=(.*)$/m.exec(subject)?.[1] ?? '', hosts };
+}
+
+/** Throws a RosterError unless a service could use the bundle. A member's certificates must cover `address`. */
+export function checkBundle(directory: string, kind: Holder['kind'], address?: string): void {
+  if (readHolder(directory).kind !== kind) {
+    throw setupError(`${directory} does not contain a ${kind} certificate; create one with roster tls ${kind}`);
+  }
+  for (const side of sidesOf(kind)) {
+    const { ca, cert, key } = bundleFiles(directory, side);
+    const certificate = readCertificate(directory, side);
+    readCertificates(ca);
+    if (!certificate.checkPrivateKey(readParsed(key, createPrivateKey))) {
+      throw setupError(`${key} does not match ${cert}; copy the directory again`);
+    }
+    if (Date.parse(certificate.validTo) < Date.now()) throw setupError(`${cert} has expired; run roster tls renew`);
+    if (address !== undefined && !(isIP(address) ? certificate.checkIP(address) : certificate.checkHost(address))) {
+      throw setupError(`${cert} is not valid for ${address}; reissue it with roster tls member NAME=${address}`);
+    }
+  }
+}

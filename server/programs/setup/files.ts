@@ -1,0 +1,37 @@
+/** File access for the commands that set up a host, with errors for operators. */
+import { existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import { replaceFile } from '../../../lib/host/replace-file.ts';
+
+export function setupError(message: string, cause?: unknown): RosterError {
+  return otherError(GrpcStatus.FAILED_PRECONDITION, message, { cause });
+}
+
+export function fileError(action: string, path: string, error: unknown): RosterError {
+  const { code } = error as NodeJS.ErrnoException;
+  const isDenied = code === 'EACCES' || code === 'EPERM';
+  return setupError(
+    `cannot ${action} ${path}: ${isDenied ? 'permission denied; run as root' : messageOf(error)}`,
+    error,
+  );
+}
+
+export function readParsed<T>(path: string, parse: (text: string) => T): T {
+  try {
+    return parse(readFileSync(path, 'utf8'));
+  } catch (error) {
+    throw fileError('read', path, error);
+  }
+}
+
+/** Atomically writes a file that only its owner can read. Keeps a symlink, and replaces its target. */
+export async function writePrivate(path: string, text: string): Promise<void> {
+  try {
+    mkdirSync(dirname(path), { recursive: true });
+    await replaceFile(existsSync(path) ? realpathSync(path) : path, text);
+  } catch (error) {
+    throw fileError('write', path, error);
+  }
+}

@@ -1,0 +1,103 @@
+/** The settings of the member on this host, for `roster init member` and `roster join`. */
+import { hostname } from 'node:os';
+import { join, resolve } from 'node:path';
+import { RosterError } from '../../../core/errors.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { type Environment, environmentName } from '../../../lib/flags/environment.ts';
+import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
+import { literal, text } from '../../../lib/flags/values.ts';
+import type { Identity } from '../../config/identity.ts';
+import { readServeFlags, type ServeFlags } from '../../config/serve-flags.ts';
+import { MARKER, readMarker } from '../../storage/disk/marker.ts';
+import { addressFlags, DATA_DIR, initialCluster, LOCAL, type Plan, RETENTION, urlSettings } from './addresses.ts';
+import { bundleFiles, checkBundle, readHolder, SIDES } from './bundle.ts';
+import { fileError, setupError } from './files.ts';
+import { checkMemberUnit, grantFiles, SERVICES, serviceFlags } from './services.ts';
+import { SettingsFile } from './settings-file.ts';
+
+export const memberFlags = {
+  ...addressFlags,
+  name: text('', 'name of this member (default: from the certificate, or the hostname)'),
+  address: text('', `address that other hosts use to reach this member (default: from the certificate, or ${LOCAL})`),
+  'data-dir': literal('', `data directory (default: the current setting, or ${DATA_DIR})`),
+  ...serviceFlags,
+} as const satisfies FlagTable;
+
+type MemberFlags = FlagValues<typeof memberFlags>;
+
+/** Fills in the name and address from the certificate. */
+export function identify({ name, address, tls }: MemberFlags): { name: string; address: string } {
+  const holder = tls === '' ? undefined : readHolder(tls);
+  if (holder !== undefined) checkBundle(tls, 'member');
+  if (/[,=]/.test(name)) throw new UsageError('a member name cannot contain "," or "="');
+  return { name: name || holder?.name || hostname(), address: address || holder?.hosts[0] || LOCAL };
+}
+
+export class MemberSetup {
+  readonly file: SettingsFile;
+  readonly isPackaged: boolean;
+  readonly #plan: Plan;
+  readonly #tls: string;
+
+  /** `members` maps names to addresses, and includes this member. Writes nothing. */
+  constructor(values: MemberFlags, name: string, members: Plan['members']) {
+    const { tls, 'client-port': clientPort, 'peer-port': peerPort } = values;
+    if (clientPort === peerPort) throw new UsageError('--client-port and --peer-port must differ');
+    if (tls !== '') checkBundle(tls, 'member', members.get(name));
+    this.isPackaged = values['env-file'] === '';
+    if (this.isPackaged) checkMemberUnit();
+    this.file = new SettingsFile(resolve(values['env-file'] || SERVICES.member.settings));
+    const dataDir = resolve(values['data-dir'] || this.file.variables.ETCD_DATA_DIR || DATA_DIR);
+    this.#plan = { name, members, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
+    this.#tls = tls;
+    const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...urlSettings(this.#plan) };
+    this.file.set(toVariables({ ...settings, ...tlsSettings(tls) }), values);
+    // Compaction would delete history that an existing member was meant to keep.
+    if (this.readIdentity() === undefined && this.file.variables.ETCD_AUTO_COMPACTION_MODE !== 'revision') {
+      this.file.setDefault('ETCD_AUTO_COMPACTION_RETENTION', RETENTION);
+    }
+  }
+
+  /** The flags that the member would start with. Throws a UsageError if they are invalid. */
+  get flags(): ServeFlags {
+    return readServeFlags([], this.file.variables);
+  }
+
+  /** Returns undefined if no member has started in the data directory. */
+  readIdentity(): Identity | undefined {
+    const path = join(this.#plan.dataDir, MARKER);
+    try {
+      return readMarker(path)?.identity;
+    } catch (error) {
+      throw error instanceof RosterError ? error : fileError('read', path, error);
+    }
+  }
+
+  /** Makes this member one of those that bootstrap a new cluster. */
+  setFounders(options: { force: boolean }): void {
+    if (new Set(this.#plan.members.values()).size < this.#plan.members.size) {
+      throw new UsageError('two members have the same address');
+    }
+    this.file.set({ ETCD_INITIAL_CLUSTER: initialCluster(this.#plan), ETCD_INITIAL_CLUSTER_STATE: 'new' }, options);
+  }
+
+  async save(): Promise<void> {
+    if (this.flags['force-new-cluster']) throw setupError(`remove ETCD_FORCE_NEW_CLUSTER from ${this.file.path} first`);
+    const files = this.#tls === '' ? [] : SIDES.flatMap((side) => Object.values(bundleFiles(this.#tls, side)));
+    if (this.isPackaged) grantFiles(SERVICES.member, files);
+    await this.file.save();
+  }
+}
+
+function tlsSettings(directory: string): Environment {
+  const settings = SIDES.flatMap((side) => {
+    const { ca, cert, key } = bundleFiles(directory, side);
+    const values = { 'cert-file': cert, 'key-file': key, 'trusted-ca-file': ca, 'client-cert-auth': 'true' };
+    return Object.entries(values).map(([name, value]) => [side + name, directory === '' ? undefined : value]);
+  });
+  return Object.fromEntries(settings);
+}
+
+function toVariables(settings: Environment): Environment {
+  return Object.fromEntries(Object.entries(settings).map(([name, value]) => [environmentName(name), value]));
+}

@@ -1,0 +1,40 @@
+/** A service's environment file. Updates keep the operator's comments and unrelated settings. */
+import { existsSync } from 'node:fs';
+import type { Environment } from '../../../lib/flags/environment.ts';
+import { parseEnvironmentFile, updateEnvironmentFile } from '../../config/environment-file.ts';
+import { readParsed, setupError, writePrivate } from './files.ts';
+
+export class SettingsFile {
+  readonly path: string;
+  #content: string;
+
+  constructor(path: string) {
+    this.path = path;
+    this.#content = existsSync(path) ? readParsed(path, String) : '';
+  }
+
+  /** Includes unsaved changes. Empty variables count as unset. */
+  get variables(): Environment {
+    const variables = parseEnvironmentFile(this.#content, this.path);
+    return Object.fromEntries(variables.map(({ name, value }) => [name, value || undefined]));
+  }
+
+  /** Without `force`, throws a RosterError if a variable already has another value. */
+  set(changes: Environment, { force }: { force: boolean }): void {
+    const current = this.variables;
+    const changed = Object.entries(changes).filter(([name, value]) => current[name] !== value);
+    const conflicts = changed.filter(([name]) => current[name] !== undefined).map(([name]) => `\n  ${name}`);
+    if (conflicts.length > 0 && !force) {
+      throw setupError(`${this.path} has conflicting settings; use --force to replace:${conflicts.join('')}`);
+    }
+    this.#content = updateEnvironmentFile(this.#content, this.path, Object.fromEntries(changed));
+  }
+
+  setDefault(name: string, value: string): void {
+    this.set({ [name]: this.variables[name] ?? value }, { force: false });
+  }
+
+  save(): Promise<void> {
+    return writePrivate(this.path, this.#content);
+  }
+}

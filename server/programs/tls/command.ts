@@ -1,0 +1,115 @@
+/** `roster tls`: creates and renews certificates, offline. */
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { describeFlags } from '../../../lib/flags/help.ts';
+import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
+import { literal, whole } from '../../../lib/flags/values.ts';
+import { isHost } from '../setup/addresses.ts';
+import { type Holder, readCertificate } from '../setup/bundle.ts';
+import { setupError } from '../setup/files.ts';
+import { Pki } from './pki.ts';
+
+const CA_DAYS = 3650;
+
+const flags = {
+  dir: literal('tls', 'directory for the CAs and certificates'),
+  days: whole(365, 1, 36_500, `validity period; the default for a CA is ${CA_DAYS}`),
+} as const satisfies FlagTable;
+
+const HELP = `usage: roster tls ca [flags]
+       roster tls member NAME=ADDRESS[,ADDRESS]... [flags]
+       roster tls client USER... [flags]
+       roster tls renew [NAME...] [flags]
+       roster tls rotate start|finish [flags]
+
+Creates certificates without contacting the cluster. The client port and the
+peer port have separate certificate authorities (CAs), so a user can never act
+as a member. Keep the CA keys off the servers.
+
+Each member and user gets a subdirectory. Copy it to its host, and pass it to
+roster init or roster join. Services reload the files when you overwrite them.
+
+To replace the CAs, run rotate start, renew, and rotate finish. Copy every
+subdirectory to its host after each of the three steps.
+
+${describeFlags(flags)}
+`;
+
+/** Returns the text for standard output. Rejects with a UsageError or RosterError. */
+export async function runTls(args: readonly string[]): Promise<string> {
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
+  const { operands, flagArgs } = splitOperands(flags, args);
+  const { values, given } = parseFlags(flags, flagArgs, {});
+  const { dir, days } = values;
+  const caDays = given.has('days') ? days : CA_DAYS;
+  const [command, ...words] = operands;
+  if (dir === '') throw new UsageError('--dir cannot be empty');
+  switch (command) {
+    case 'ca': {
+      if (words.length > 0) throw new UsageError('roster tls ca takes no arguments');
+      const { authorities } = await Pki.create(dir, caDays);
+      return authorities.map(({ certFile, keyFile }) => `wrote ${certFile} and ${keyFile}\n`).join('');
+    }
+    case 'member':
+    case 'client': {
+      const holders = parseHolders(command, words);
+      return issue(Pki.open(dir), holders, days);
+    }
+    case 'renew':
+      return renew(dir, words, days);
+    case 'rotate':
+      return rotate(dir, words.join(' '), caDays);
+    default:
+      throw new UsageError('roster tls requires a subcommand: ca, member, client, renew or rotate');
+  }
+}
+
+function parseHolders(kind: Holder['kind'], words: readonly string[]): Holder[] {
+  if (words.length === 0) throw new UsageError(`roster tls ${kind} requires at least one name`);
+  const holders = words.map((word) => (kind === 'member' ? parseMember(word) : { kind, name: word, hosts: [] }));
+  const seen = new Set<string>();
+  for (const { name } of holders) {
+    // The name is a directory name and a common name, which RFC 5280 limits to 64 characters.
+    if (!/^\w[\w.@-]{0,63}$/.test(name)) {
+      throw new UsageError(`invalid name ${JSON.stringify(name)}: use up to 64 letters, digits and . _ @ -`);
+    }
+    if (seen.has(name)) throw new UsageError(`${name} is listed twice`);
+    seen.add(name);
+  }
+  return holders;
+}
+
+function parseMember(word: string): Holder {
+  const [, name = '', addresses = ''] = /^([^=]+)=(.*)$/.exec(word) ?? [];
+  const hosts = addresses.split(',');
+  if (hosts.every(isHost)) return { kind: 'member', name, hosts };
+  throw new UsageError(`invalid member ${JSON.stringify(word)}: expected NAME=ADDRESS, as in a=10.0.0.1 b=10.0.0.2`);
+}
+
+async function issue(pki: Pki, holders: readonly Holder[], days: number): Promise<string> {
+  await pki.issue(holders, days);
+  const expiry = (bundle: string) => new Date(readCertificate(bundle).validTo).toISOString().slice(0, 10);
+  return holders.map(({ name }) => `wrote ${pki.bundleOf(name)}, valid until ${expiry(pki.bundleOf(name))}\n`).join('');
+}
+
+function renew(directory: string, names: readonly string[], days: number): Promise<string> {
+  const pki = Pki.open(directory);
+  const unknown = names.find((name) => pki.find(name) === undefined);
+  if (unknown !== undefined) throw setupError(`${directory} has no certificate for ${unknown}`);
+  const holders = pki.holders.filter(({ name }) => names.length === 0 || names.includes(name));
+  if (holders.length === 0) throw setupError(`${directory} has no certificates to renew`);
+  return issue(pki, holders, days);
+}
+
+async function rotate(directory: string, step: string, days: number): Promise<string> {
+  if (step === 'start') {
+    await Pki.open(directory).startRotation(days);
+    return `The trust files now list the old and new CAs. Next:
+  1. Copy every subdirectory to its host.
+  2. Run roster tls renew, and copy them again.
+  3. Run roster tls rotate finish, and copy them again.
+`;
+  }
+  if (step !== 'finish') throw new UsageError('roster tls rotate requires a step: start or finish');
+  await Pki.open(directory).finishRotation();
+  return 'The trust files list only the current CAs. Copy every subdirectory to its host.\n';
+}

@@ -1,0 +1,73 @@
+/** Creates X.509 certificates with P-256 keys. The library is slow to load, so servers import this file on demand. */
+import 'reflect-metadata';
+import { createPrivateKey, generateKeyPairSync, webcrypto } from 'node:crypto';
+import { isIP } from 'node:net';
+import * as x509 from '@peculiar/x509';
+
+const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+/** Tolerates hosts whose clocks are behind. */
+const BACKDATED_MS = 3_600_000;
+const DAY_MS = 86_400_000;
+
+/** A certificate and its private key, in PEM format. */
+export interface KeyPair {
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface CertificateRequest {
+  readonly subject: { readonly CN: string } | { readonly O: string };
+  readonly usage: 'ca' | readonly ('serverAuth' | 'clientAuth')[];
+  /** DNS names and IP addresses. */
+  readonly hosts?: readonly string[];
+  readonly days: number;
+}
+
+/** The certificate never outlives its issuer. Without an issuer, it is self-signed. */
+export async function issueCertificate(
+  { subject, usage, hosts = [], days }: CertificateRequest,
+  issuer?: KeyPair,
+  nowMs = Date.now(),
+): Promise<KeyPair> {
+  const { privateKey: key, publicKey } = generateKeyPairSync('ec', {
+    namedCurve: ALGORITHM.namedCurve,
+    publicKeyEncoding: { type: 'spki', format: 'der' },
+    privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+  });
+  const parent = issuer && new x509.X509Certificate(issuer.cert);
+  const parentKeyId = parent?.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
+  const signingKey = createPrivateKey(issuer?.key ?? key).export({ type: 'pkcs8', format: 'der' });
+  const name = new x509.Name(Object.entries(subject).map(([type, utf8String]) => ({ [type]: [{ utf8String }] })));
+  const names = hosts.map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }) as const);
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: name,
+    issuer: parent?.subjectName ?? name,
+    notBefore: new Date(nowMs - BACKDATED_MS),
+    notAfter: new Date(Math.min(nowMs + days * DAY_MS, parent?.notAfter.getTime() ?? Number.POSITIVE_INFINITY)),
+    publicKey,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', signingKey, ALGORITHM, false, ['sign']),
+    signingAlgorithm: ALGORITHM,
+    extensions: [
+      ...usageExtensions(usage),
+      await x509.SubjectKeyIdentifierExtension.create(publicKey),
+      ...(parentKeyId === undefined ? [] : [new x509.AuthorityKeyIdentifierExtension(parentKeyId)]),
+      ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
+    ],
+  });
+  return { cert: `${certificate.toString('pem').trimEnd()}\n`, key };
+}
+
+function usageExtensions(usage: CertificateRequest['usage']): x509.Extension[] {
+  const { keyCertSign, cRLSign, digitalSignature } = x509.KeyUsageFlags;
+  if (usage === 'ca') {
+    return [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(keyCertSign | cRLSign, true),
+    ];
+  }
+  return [
+    new x509.BasicConstraintsExtension(false, undefined, true),
+    new x509.KeyUsagesExtension(digitalSignature, true),
+    new x509.ExtendedKeyUsageExtension(usage.map((purpose) => x509.ExtendedKeyUsage[purpose])),
+  ];
+}
