@@ -1,0 +1,169 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../client/client.ts';
+import { readTlsFiles } from '../../lib/host/credential-files.ts';
+import { bundleFiles } from '../../server/programs/setup/bundle.ts';
+import { BootedSystemd } from '../packaging/booted.ts';
+import { DebianHosts } from '../packaging/debian-hosts.ts';
+import { findExecutable, release } from '../support/executable.ts';
+import { findDownload } from '../support/offline.ts';
+import { requirePeers } from '../support/peers.ts';
+import { readPage } from './pages.ts';
+import { Load, request } from './production-load.ts';
+import { readRunbook, runInSession } from './runbook.ts';
+
+const SOON = { timeout: 60_000, interval: 250 };
+const MEMBERS = { a: '10.0.0.1', b: '10.0.0.2', c: '10.0.0.3' };
+const ADDRESSES = Object.values(MEMBERS);
+const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
+
+const { 'Replace a dead member': REPLACE, 'Rotate certificates': ROTATE, ...sections } = readRunbook('docs/production.md');
+const SETUP = Object.values(sections).join('');
+
+const service = (weight: number) => `[[service]]
+name = "web"
+port = 8080
+tags = ["blue"]
+weight = ${weight}
+attrs = { zone = "a" }
+`;
+
+it('the production guide needs at most 15 Roster commands, none of them in a loop', () => {
+  const command = /\b(?:roster|rosterctl) [a-z]/g;
+  expect(SETUP.match(command)!.length).toBeLessThanOrEqual(15);
+  expect(SETUP.match(/^(?:for | ).*/gm)!.join('\n')).not.toMatch(command);
+});
+
+// The bridge must not appear on the machine's own network.
+const isIsolated = process.env.ROSTER_TEST_NETWORK !== 'host';
+const isPossible = isIsolated && findExecutable() !== undefined && BootedSystemd.obstacle() === undefined;
+const root = isPossible ? findDownload('debianRoot') : undefined;
+
+// Each test continues where the previous one ended, so none can be retried.
+describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000, retry: 0 }, () => {
+  let directory = '';
+  let hosts: DebianHosts;
+  let load: Load;
+  let weight = 1;
+  const run = (commands: string, input?: string) =>
+    runInSession(directory, `${hosts.bin}:${release}:${process.env.PATH}`, commands, input);
+  const onMembers = (script: string) => Promise.all(ADDRESSES.map((address) => hosts.run(address, script)));
+  const logIn = (password: string) => run(`rosterctl --command-timeout 30s --user root:${password} user list`);
+  const countVoters = async () => (await run('rosterctl member list')).match(/ started, .*false$/gm)?.length;
+
+  beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'roster-production-'));
+    hosts = new DebianHosts(directory, root!);
+    await Promise.all([...ADDRESSES, AGENT, PROXY].map((address) => hosts.boot(address)));
+  });
+  beforeEach((context) => {
+    requirePeers(context, 'nginx');
+    context.onTestFailed(async () => void process.stderr.write(await hosts.readLogs()));
+  });
+  afterAll(async () => {
+    await load?.stop();
+    await hosts?.close();
+    rmSync(directory, { recursive: true, force: true });
+  });
+
+  /** A change travels from the agent to the proxy, every member has the writes, and no request has failed. */
+  async function expectWorking(writes?: readonly string[]) {
+    const count = load.acknowledged.length;
+    await hosts.run(AGENT, `echo '${service(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`);
+    await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), SOON).toContain(`weight=${weight};`);
+    await expect.poll(() => load.acknowledged.length, SOON).toBeGreaterThan(count);
+    const expected = writes ?? [...load.acknowledged];
+    for (const address of ADDRESSES) {
+      const read = `ETCDCTL_ENDPOINTS=${address} rosterctl --command-timeout 30s get --prefix --keys-only /load/`;
+      const stored = new Set((await run(read)).split('\n'));
+      expect(expected.filter((key) => !stored.has(key)), `lost on ${address}`).toEqual([]);
+    }
+    expect([...load.responses]).toEqual(['web']);
+  }
+
+  it('sets up a cluster that passes the production checklist', async (context) => {
+    for (const address of [AGENT, PROXY]) {
+      hosts.install(address, requirePeers(context, 'nginx').nginx);
+      await hosts.run(address, `mkdir -p /etc/nginx /var/log/nginx /var/lib/nginx
+        echo 'events {} http { server { listen 8080; return 200 web; } }' > /etc/nginx/nginx.conf
+        systemd-run --service-type forking nginx`);
+    }
+    const [, resource, template] = /```toml\n(.*?)```\s+```go\n(.*?)```/s.exec(readPage('docs/load-balancing.md'))!;
+    const files = { 'web.toml': service(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+
+    console.log(await run(SETUP, 'first\nfirst\n'));
+    await expect.poll(() => request(`http://${PROXY}`), SOON).toBe('web');
+    const tls = readTlsFiles(bundleFiles(join(directory, 'tls/root')));
+    load = new Load(new Client({ endpoints: ADDRESSES, tls }), `http://${PROXY}`);
+    await expectWorking();
+    expect(await hosts.run(AGENT, 'systemctl is-active roster-backup.timer; ls /var/backups/roster')).toContain('.db');
+    for (const user of ['agent', 'renderer', 'backup']) {
+      const put = `ETCDCTL_CERT=tls/${user}/cert.pem ETCDCTL_KEY=tls/${user}/key.pem rosterctl put /config/a 1`;
+      await expect(run(put)).rejects.toThrow('permission denied');
+    }
+  });
+
+  it('replaces a dead leader', async () => {
+    await run('rosterctl move-leader c');
+    await hosts.destroy(MEMBERS.c);
+    await hosts.boot(MEMBERS.c);
+    expect(await run(REPLACE!)).toContain('c is a voting member');
+    expect(await countVoters()).toBe(3);
+    await expectWorking();
+  });
+
+  it('resumes a join that is killed at each call to systemd', async () => {
+    await hosts.run(MEMBERS.b, 'systemctl disable --now roster; rm -r /var/lib/roster; mkdir /opt/fault');
+    await run(`scp -r tls/root root@${MEMBERS.b}:/run/`);
+    const command = `roster join ${MEMBERS.a} --replace b --tls /etc/roster/b --cert /run/root/cert.pem --key /run/root/key.pem`;
+    for (const fault of ['', '/bin/systemctl "$@"', '[ $1 != enable ] || exit 0', '/bin/systemctl "$@"; [ $1 != enable ] || exit 0']) {
+      const script = `printf '#!/bin/sh\\n${fault}\\nkill -9 $PPID' > /opt/fault/systemctl; chmod +x /opt/fault/systemctl
+        PATH=/opt/fault:$PATH ${command} 2>&1 || echo "exit code $?"`;
+      expect(await hosts.run(MEMBERS.b, script)).toContain('exit code 137');
+    }
+    await expect.poll(countVoters, SOON).toBe(3);
+    const before = await run('rosterctl member list');
+    expect(await hosts.run(MEMBERS.b, command)).toContain('b is a voting member');
+    expect(await run('rosterctl member list')).toBe(before);
+    await expectWorking();
+  });
+
+  it('rotates the CAs and every certificate', async () => {
+    await run(`cp -r tls old\n${ROTATE}`);
+    const useOld = 'ETCDCTL_CERT=old/root/cert.pem ETCDCTL_KEY=old/root/key.pem rosterctl get a 2>&1 || true';
+    await expect.poll(() => run(useOld), SOON).toContain('certificate');
+    await expectWorking();
+    // Only new connections prove that every service has the new files.
+    for (const address of ADDRESSES) await hosts.run(address, 'systemctl restart roster');
+    await expectWorking();
+  });
+
+  it('changes a password', async () => {
+    await logIn('first');
+    await run('rosterctl user passwd root', 'second\nsecond\n');
+    await expect(logIn('first')).rejects.toThrow('authentication failed');
+    await logIn('second');
+    await expectWorking();
+  });
+
+  it('restores a backup, and resets the root password', async () => {
+    const saved = [...load.acknowledged];
+    await hosts.run(AGENT, 'systemctl start roster-backup');
+    await run('rosterctl del --prefix /load/');
+    await onMembers('systemctl stop roster');
+    for (const [name, address] of Object.entries(MEMBERS)) {
+      await run(`scp -r root@${AGENT}:/var/backups/roster root@${address}:/backups`);
+      await hosts.run(address, `rm -r /var/lib/roster/*; . /etc/default/roster; rosterctl snapshot restore /backups --data-dir /var/lib/roster --name ${name} --initial-cluster $ETCD_INITIAL_CLUSTER --initial-advertise-peer-urls https://${address}:2380`);
+    }
+    await onMembers('systemctl start roster');
+    await expectWorking(saved);
+
+    await hosts.run(MEMBERS.a, `systemctl stop roster; echo third | roster recover --data-dir /var/lib/roster --reset-root-password; systemctl start roster`);
+    await expect(logIn('second')).rejects.toThrow('authentication failed');
+    await logIn('third');
+    await expectWorking(saved);
+  });
+});

@@ -1,0 +1,88 @@
+/** Fresh Debian hosts with booted systemd and the Roster package, on a bridge in the test's network namespace. */
+import { execFileSync } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { expect } from 'vitest';
+import { release } from '../support/executable.ts';
+import { BootedSystemd } from './booted.ts';
+
+const BRIDGE = 'roster-hosts';
+/** The hosts run no SSH server. These enter their namespaces instead. */
+const STAND_INS = {
+  ssh: `pid=$(cat "$(dirname "$0")/$1"); shift
+exec nsenter -t "$pid" -a -r -w env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -c "$*"`,
+  scp: `for arg; do
+  case $arg in root@*) arg=/proc/$(cat "$(dirname "$0")/\${arg%%:*}")/root\${arg#*:} ;; esac
+  shift; set -- "$@" "$arg"
+done
+exec cp "$@"`,
+};
+
+const shell = (script: string) => execFileSync('sh', ['-ec', `PATH=$PATH:/usr/sbin:/sbin; ${script}`]);
+
+export class DebianHosts {
+  /** Contains `ssh` and `scp`. */
+  readonly bin: string;
+  readonly #shared: string;
+  readonly #root: string;
+  readonly #hosts = new Map<string, BootedSystemd>();
+
+  constructor(directory: string, root: string) {
+    this.bin = join(directory, 'bin');
+    this.#shared = join(directory, 'shared');
+    this.#root = root;
+    mkdirSync(this.bin);
+    for (const [name, text] of Object.entries(STAND_INS)) {
+      writeFileSync(join(this.bin, name), `#!/bin/sh -e\n${text}\n`, { mode: 0o755 });
+    }
+    const suffix = process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb';
+    const archive = readdirSync(dirname(release)).find((name) => name.endsWith(suffix))!;
+    cpSync(join(dirname(release), archive), join(this.#shared, 'roster.deb'));
+    // A bridge without its own MAC address changes it when a host leaves.
+    shell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
+      ip address add 10.0.0.100/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
+  }
+
+  /** `address` is one of 10.0.0.1 to 10.0.0.9. */
+  async boot(address: string): Promise<void> {
+    const host = await BootedSystemd.boot(this.#shared, this.#root);
+    this.#hosts.set(address, host);
+    const state = () => host.run('systemctl is-system-running || true').catch(() => '');
+    await expect.poll(state, { timeout: 60_000 }).toMatch(/running|degraded/);
+    const [number, ip] = [address.at(-1), `nsenter -t ${host.pid} -n ip`];
+    shell(`ip link add host${number} type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${host.pid}
+      ip link set host${number} master ${BRIDGE} up
+      ${ip} address add ${address}/24 dev eth0; ${ip} link set eth0 up`);
+    writeFileSync(join(this.bin, `root@${address}`), `${host.pid}`);
+    await host.run(`hostname host${number}; dpkg --install /opt/program/roster.deb`);
+  }
+
+  run(address: string, script: string): Promise<string> {
+    return this.#hosts.get(address)!.run(script);
+  }
+
+  /** Copies a program from this machine, with the libraries that the host lacks. */
+  install(address: string, program: string): void {
+    const root = `/proc/${this.#hosts.get(address)!.pid}/root`;
+    const libraries = execFileSync('ldd', [program], { encoding: 'utf8' }).match(/(?<==> )\S+/g) ?? [];
+    for (const library of libraries) cpSync(library, root + library, { dereference: true, force: false });
+    cpSync(program, join(root, 'usr/sbin', basename(program)), { dereference: true });
+  }
+
+  /** Disconnects the host first, so that its peers see no connection close. */
+  async destroy(address: string): Promise<void> {
+    shell(`ip link delete host${address.at(-1)} || true`);
+    await this.#hosts.get(address)!.stop();
+    this.#hosts.delete(address);
+  }
+
+  async readLogs(): Promise<string> {
+    const script = 'journalctl --unit "roster*" --lines 20';
+    return (await Promise.all([...this.#hosts.values()].map((host) => host.run(script).catch(String)))).join('\n');
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#hosts.keys()].map((address) => this.destroy(address)));
+    shell(`ip link delete ${BRIDGE}`);
+  }
+}
