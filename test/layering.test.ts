@@ -235,10 +235,11 @@ const allowed: Record<string, readonly string[]> = {
 
   'server/programs/service-manager': [],
   // Shared by the commands that set up a host.
-  'server/programs/setup': ['server/storage', 'server/config', 'lib/flags', 'core'],
+  'server/programs/setup': ['lib/host', 'server/storage', 'server/config', 'lib/flags', 'core'],
   'server/programs/tls': ['server/programs/setup', 'server/transport/tls', 'lib/flags', 'core'],
   'server/programs/init': ['server/programs/setup', 'server/config', 'lib/flags', 'core'],
   'server/programs/join': [
+    'lib/host',
     'server/programs/setup',
     'server/member/peer',
     'server/transport/tls',

@@ -77,7 +77,7 @@ spec:
             # These members bootstrap the cluster. Do not change the list when you scale.
             - --members=roster-0=roster-0.roster-members,roster-1=roster-1.roster-members,roster-2=roster-2.roster-members
             - --data-dir=/var/lib/roster/data
-            - --env-file=/var/lib/roster/member.env
+            - --output=/var/lib/roster/member.env
             - --force
           env:
             - name: POD_NAME

@@ -19,7 +19,11 @@ const MEMBERS = { a: '10.0.0.1', b: '10.0.0.2', c: '10.0.0.3' };
 const ADDRESSES = Object.values(MEMBERS);
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
 
-const { 'Replace a dead member': REPLACE, 'Rotate certificates': ROTATE, ...sections } = readRunbook('docs/production.md');
+const {
+  'Replace a dead member': REPLACE,
+  'Rotate certificates': ROTATE,
+  ...sections
+} = readRunbook('docs/production.md');
 const SETUP = Object.values(sections).join('');
 
 const service = (weight: number) => `[[service]]
@@ -47,8 +51,8 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   let hosts: DebianHosts;
   let load: Load;
   let weight = 1;
-  const run = (commands: string, input?: string) =>
-    runInSession(directory, `${hosts.bin}:${release}:${process.env.PATH}`, commands, input);
+  const run = (commands: string, password?: string) =>
+    runInSession(directory, `${hosts.bin}:${release}:${process.env.PATH}`, commands, password);
   const onMembers = (script: string) => Promise.all(ADDRESSES.map((address) => hosts.run(address, script)));
   const logIn = (password: string) => run(`rosterctl --command-timeout 30s --user root:${password} user list`);
   const countVoters = async () => (await run('rosterctl member list')).match(/ started, .*false$/gm)?.length;
@@ -78,7 +82,10 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     for (const address of ADDRESSES) {
       const read = `ETCDCTL_ENDPOINTS=${address} rosterctl --command-timeout 30s get --prefix --keys-only /load/`;
       const stored = new Set((await run(read)).split('\n'));
-      expect(expected.filter((key) => !stored.has(key)), `lost on ${address}`).toEqual([]);
+      expect(
+        expected.filter((key) => !stored.has(key)),
+        `lost on ${address}`,
+      ).toEqual([]);
     }
     expect([...load.responses]).toEqual(['web']);
   }
@@ -86,15 +93,18 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   it('sets up a cluster that passes the production checklist', async (context) => {
     for (const address of [AGENT, PROXY]) {
       hosts.install(address, requirePeers(context, 'nginx').nginx);
-      await hosts.run(address, `mkdir -p /etc/nginx /var/log/nginx /var/lib/nginx
+      await hosts.run(
+        address,
+        `mkdir -p /etc/nginx /var/log/nginx /var/lib/nginx
         echo 'events {} http { server { listen 8080; return 200 web; } }' > /etc/nginx/nginx.conf
-        systemd-run --service-type forking nginx`);
+        systemd-run --service-type forking nginx`,
+      );
     }
     const [, resource, template] = /```toml\n(.*?)```\s+```go\n(.*?)```/s.exec(readPage('docs/load-balancing.md'))!;
     const files = { 'web.toml': service(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
 
-    console.log(await run(SETUP, 'first\nfirst\n'));
+    console.log(await run(SETUP, 'first'));
     await expect.poll(() => request(`http://${PROXY}`), SOON).toBe('web');
     const tls = readTlsFiles(bundleFiles(join(directory, 'tls/root')));
     load = new Load(new Client({ endpoints: ADDRESSES, tls }), `http://${PROXY}`);
@@ -119,7 +129,12 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     await hosts.run(MEMBERS.b, 'systemctl disable --now roster; rm -r /var/lib/roster; mkdir /opt/fault');
     await run(`scp -r tls/root root@${MEMBERS.b}:/run/`);
     const command = `roster join ${MEMBERS.a} --replace b --tls /etc/roster/b --cert /run/root/cert.pem --key /run/root/key.pem`;
-    for (const fault of ['', '/bin/systemctl "$@"', '[ $1 != enable ] || exit 0', '/bin/systemctl "$@"; [ $1 != enable ] || exit 0']) {
+    for (const fault of [
+      '',
+      '/bin/systemctl "$@"',
+      '[ $1 != enable ] || exit 0',
+      '/bin/systemctl "$@"; [ $1 != enable ] || exit 0',
+    ]) {
       const script = `printf '#!/bin/sh\\n${fault}\\nkill -9 $PPID' > /opt/fault/systemctl; chmod +x /opt/fault/systemctl
         PATH=/opt/fault:$PATH ${command} 2>&1 || echo "exit code $?"`;
       expect(await hosts.run(MEMBERS.b, script)).toContain('exit code 137');
@@ -143,7 +158,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
 
   it('changes a password', async () => {
     await logIn('first');
-    await run('rosterctl user passwd root', 'second\nsecond\n');
+    await run('rosterctl user passwd root', 'second');
     await expect(logIn('first')).rejects.toThrow('authentication failed');
     await logIn('second');
     await expectWorking();
@@ -156,12 +171,18 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     await onMembers('systemctl stop roster');
     for (const [name, address] of Object.entries(MEMBERS)) {
       await run(`scp -r root@${AGENT}:/var/backups/roster root@${address}:/backups`);
-      await hosts.run(address, `rm -r /var/lib/roster/*; . /etc/default/roster; rosterctl snapshot restore /backups --data-dir /var/lib/roster --name ${name} --initial-cluster $ETCD_INITIAL_CLUSTER --initial-advertise-peer-urls https://${address}:2380`);
+      await hosts.run(
+        address,
+        `rm -r /var/lib/roster/*; . /etc/default/roster; rosterctl snapshot restore /backups --data-dir /var/lib/roster --name ${name} --initial-cluster $ETCD_INITIAL_CLUSTER --initial-advertise-peer-urls https://${address}:2380`,
+      );
     }
     await onMembers('systemctl start roster');
     await expectWorking(saved);
 
-    await hosts.run(MEMBERS.a, `systemctl stop roster; echo third | roster recover --data-dir /var/lib/roster --reset-root-password; systemctl start roster`);
+    await hosts.run(
+      MEMBERS.a,
+      `systemctl stop roster; echo third | roster recover --data-dir /var/lib/roster --reset-root-password; systemctl start roster`,
+    );
     await expect(logIn('second')).rejects.toThrow('authentication failed');
     await logIn('third');
     await expectWorking(saved);

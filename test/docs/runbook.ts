@@ -6,19 +6,32 @@ import { commandsOf, readPage } from './pages.ts';
 export function readRunbook(page: string): Record<string, string> {
   const sections = readPage(page)
     .split(/^## /m)
-    .map((text) => [text.split('\n')[0], commandsOf(text).map(({ commands }) => commands).join('')]);
+    .map((text) => [
+      text.split('\n')[0],
+      commandsOf(text)
+        .map(({ commands }) => commands)
+        .join(''),
+    ]);
   return Object.fromEntries(sections.filter(([, commands]) => commands !== ''));
 }
 
-/** Runs Bash commands. Functions and exported variables carry over to the next call in the same directory. */
-export function runInSession(directory: string, PATH: string, commands: string, input = ''): Promise<string> {
+/**
+ * Runs Bash commands in a terminal, and types `password` at each prompt. Functions and exported variables carry over to
+ * the next call in the same directory.
+ */
+export function runInSession(directory: string, PATH: string, commands: string, password = ''): Promise<string> {
   const script = `set -e; touch .session; . ./.session; trap '{ export -p; declare -f; } > .session' EXIT\n${commands}`;
   return new Promise((resolve, reject) => {
-    const options = { cwd: directory, env: { PATH }, timeout: 150_000 };
-    const child = execFile('bash', ['--norc', '-c', script], options, (error, stdout) =>
-      error === null ? resolve(stdout) : reject(new Error(`${error.message}\n${stdout}`)),
+    const options = { cwd: directory, env: { PATH, SHELL: '/bin/bash', NO_COLOR: '1' }, timeout: 150_000 };
+    const child = execFile(
+      'script',
+      ['--quiet', '--return', '--command', script, '/dev/null'],
+      options,
+      (error, output) =>
+        error === null ? resolve(output.replaceAll('\r', '')) : reject(new Error(output, { cause: error })),
     );
-    // The commands may exit without reading it.
-    child.stdin!.on('error', () => {}).end(input);
+    child.stdout!.on('data', (text: string) => {
+      if (/password.*: $/i.test(text)) child.stdin!.write(`${password}\n`);
+    });
   });
 }

@@ -2,15 +2,16 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { expect } from 'vitest';
+import { vi } from 'vitest';
 import { release } from '../support/executable.ts';
 import { BootedSystemd } from './booted.ts';
 
 const BRIDGE = 'roster-hosts';
 /** The hosts run no SSH server. These enter their namespaces instead. */
 const STAND_INS = {
-  ssh: `pid=$(cat "$(dirname "$0")/$1"); shift
-exec nsenter -t "$pid" -a -r -w env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -c "$*"`,
+  ssh: `[ "$1" != -n ] || shift
+pid=$(cat "$(dirname "$0")/$1"); shift
+exec nsenter -t "$pid" -a -r -w env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -c "$*" < /dev/null`,
   scp: `for arg; do
   case $arg in root@*) arg=/proc/$(cat "$(dirname "$0")/\${arg%%:*}")/root\${arg#*:} ;; esac
   shift; set -- "$@" "$arg"
@@ -48,7 +49,7 @@ export class DebianHosts {
     const host = await BootedSystemd.boot(this.#shared, this.#root);
     this.#hosts.set(address, host);
     const state = () => host.run('systemctl is-system-running || true').catch(() => '');
-    await expect.poll(state, { timeout: 60_000 }).toMatch(/running|degraded/);
+    await vi.waitUntil(async () => /running|degraded/.test(await state()), { timeout: 60_000, interval: 200 });
     const [number, ip] = [address.at(-1), `nsenter -t ${host.pid} -n ip`];
     shell(`ip link add host${number} type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${host.pid}
       ip link set host${number} master ${BRIDGE} up

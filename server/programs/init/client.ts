@@ -23,7 +23,7 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   const endpoints = values.endpoints.map((endpoint) => endpointUrl(endpoint, tls !== undefined)).join(',');
   if (tls !== undefined) checkBundle(values.tls, 'client');
   const service = SERVICES[role];
-  const file = new SettingsFile(resolve(values['env-file'] || service.settings));
+  const file = new SettingsFile(resolve(values.output || service.settings));
   const wasConfigured = Object.keys(file.variables).some((name) => /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE)$/.test(name));
   file.set(
     {
@@ -40,7 +40,7 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     values,
   );
   if (role === 'agent') setSources(file, values['no-docker']);
-  const isPackaged = values['env-file'] === '';
+  const isPackaged = values.output === '';
   if (isPackaged) grantFiles(service, Object.values(tls ?? {}));
   await file.save();
   const start = `systemctl ${wasConfigured ? 'restart' : 'enable --now'} ${service.unit}`;

@@ -43,7 +43,7 @@ export async function runInit(args: readonly string[], ask?: Ask): Promise<strin
   const [role = '-', ...rest] = args;
   if (role === 'member') return initMember(rest);
   if (role === 'agent' || role === 'renderer' || role === 'backup') return initClient(role, rest);
-  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|env-file)(?:=|$)/.test(arg));
+  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|output)(?:=|$)/.test(arg));
   if (role.startsWith('-') && !needsRole) return initOwnUnit(args, ask);
   throw new UsageError('expected member, agent, renderer or backup after roster init');
 }

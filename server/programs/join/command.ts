@@ -22,7 +22,7 @@ const flags = {
   replace: text('', 'name or ID of a dead member to remove first'),
   ...memberFlags,
   members: list(
-    'for an init container with --env-file: the members that bootstrap the cluster instead of joining it, as NAME=ADDRESS',
+    'for an init container with --output: the members that bootstrap the cluster instead of joining it, as NAME=ADDRESS',
   ),
   cacert: literal('', 'CA certificates for verifying the cluster (default: from --tls)'),
   cert: literal('', 'client certificate of a user with the root role'),
@@ -57,8 +57,8 @@ export async function runJoin(
   const endpoints = operands.flatMap(splitEndpoints);
   if (endpoints.length === 0) throw new UsageError('roster join requires the address of a running member');
   const founders = parseMembers(values.members);
-  if (founders.size > 0 && (values['env-file'] === '' || values.replace !== '')) {
-    throw new UsageError('--members requires --env-file, and cannot be combined with --replace');
+  if (founders.size > 0 && (values.output === '' || values.replace !== '')) {
+    throw new UsageError('--members requires --output, and cannot be combined with --replace');
   }
   const { name, address } = identify(values);
   const setup = new MemberSetup(values, name, founders.has(name) ? founders : new Map([[name, checkAddress(address)]]));

@@ -61,7 +61,8 @@ export function parseMembers(words: readonly string[]): Map<string, string> {
 
 /** Whether `address` is an IP address or a host name, without a port. */
 export function isHost(address: string): boolean {
-  return isIP(address) !== 0 || /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(address);
+  const isWellFormed = isIP(address) !== 0 || /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(address);
+  return isWellFormed && URL.canParse(url('http', address, CLIENT_PORT));
 }
 
 /** The flags of `roster serve` that contain this member's URLs. */

@@ -44,9 +44,9 @@ export class MemberSetup {
     const { tls, 'client-port': clientPort, 'peer-port': peerPort } = values;
     if (clientPort === peerPort) throw new UsageError('--client-port and --peer-port must differ');
     if (tls !== '') checkBundle(tls, 'member', members.get(name));
-    this.isPackaged = values['env-file'] === '';
+    this.isPackaged = values.output === '';
     if (this.isPackaged) checkMemberUnit();
-    this.file = new SettingsFile(resolve(values['env-file'] || SERVICES.member.settings));
+    this.file = new SettingsFile(resolve(values.output || SERVICES.member.settings));
     const dataDir = resolve(values['data-dir'] || this.file.variables.ETCD_DATA_DIR || DATA_DIR);
     this.#plan = { name, members, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
     this.#tls = tls;

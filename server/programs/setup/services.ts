@@ -24,7 +24,8 @@ export const LOCAL_MEMBER_UNIT = '/etc/systemd/system/roster.service';
 
 export const serviceFlags = {
   tls: literal('', 'directory with the certificates from roster tls; the service user becomes their owner'),
-  'env-file': literal('', 'write the settings to this file, and leave the packaged service alone'),
+  // Not --env-file: Node.js intercepts that flag, and exits if the file does not exist yet.
+  output: literal('', 'write the settings to this environment file, and leave the packaged service alone'),
   force: flag(false, 'replace conflicting settings'),
 } as const satisfies FlagTable;
 
@@ -34,7 +35,7 @@ const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 /** Makes the service user the owner of `files`. Throws a RosterError if the service still could not read them. */
 export function grantFiles({ unit, user }: Service, files: readonly string[]): void {
   const id = spawnSync('id', ['-u', user], { encoding: 'utf8' });
-  if (id.status !== 0) throw setupError(`user ${user} does not exist; install the package, or set --env-file`);
+  if (id.status !== 0) throw setupError(`user ${user} does not exist; install the package, or set --output`);
   const uid = Number(id.stdout);
   for (const path of files.flatMap((file) => [file, realpathSync(file)])) {
     if (HIDDEN.test(path)) throw setupError(`${unit} cannot read ${dirname(path)}; move the files under /etc/roster`);

@@ -3,6 +3,7 @@ import 'reflect-metadata';
 import { createPrivateKey, generateKeyPairSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
+import { addressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** Tolerates hosts whose clocks are behind. */
@@ -38,7 +39,7 @@ export async function issueCertificate(
   const parentKeyId = parent?.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
   const signingKey = createPrivateKey(issuer?.key ?? key).export({ type: 'pkcs8', format: 'der' });
   const name = new x509.Name(Object.entries(subject).map(([type, utf8String]) => ({ [type]: [{ utf8String }] })));
-  const names = hosts.map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }) as const);
+  const names = hosts.map(toGeneralName);
   const certificate = await x509.X509CertificateGenerator.create({
     subject: name,
     issuer: parent?.subjectName ?? name,
@@ -55,6 +56,12 @@ export async function issueCertificate(
     ],
   });
   return { cert: `${certificate.toString('pem').trimEnd()}\n`, key };
+}
+
+function toGeneralName(host: string): x509.JsonGeneralName {
+  if (isIP(host) !== 6) return { type: isIP(host) === 4 ? 'ip' : 'dns', value: host };
+  // The library misreads IPv6 addresses that end in dotted notation.
+  return { type: 'ip', value: addressBytes(host).toString('hex').match(/.{4}/g)!.join(':') };
 }
 
 function usageExtensions(usage: CertificateRequest['usage']): x509.Extension[] {
