@@ -168,21 +168,21 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     const saved = [...load.acknowledged];
     await hosts.run(AGENT, 'systemctl start roster-backup');
     await run('rosterctl del --prefix /load/');
-    await onMembers('systemctl stop roster');
+    await onMembers('systemctl stop roster; mkdir /backups /root/old; mv /var/lib/roster/* /root/old');
+    const snapshot = (await hosts.run(AGENT, 'ls /var/backups/roster/*.db | tail -n 1')).trim();
+    const restore = readRunbook('docs/backup.md')['Restore a cluster']!.replaceAll('http:', 'https:');
     for (const [name, address] of Object.entries(MEMBERS)) {
-      await run(`scp -r root@${AGENT}:/var/backups/roster root@${address}:/backups`);
+      await run(`scp root@${AGENT}:${snapshot} root@${address}:${/\S+\.db/.exec(restore)![0]}`);
       await hosts.run(
         address,
-        `rm -r /var/lib/roster/*; . /etc/default/roster; rosterctl snapshot restore /backups --data-dir /var/lib/roster --name ${name} --initial-cluster $ETCD_INITIAL_CLUSTER --initial-advertise-peer-urls https://${address}:2380`,
+        restore.replace('--name a', `--name ${name}`).replace(/(?<=-urls https:..)[\d.]+/, address),
       );
     }
     await onMembers('systemctl start roster');
     await expectWorking(saved);
 
-    await hosts.run(
-      MEMBERS.a,
-      `systemctl stop roster; echo third | roster recover --data-dir /var/lib/roster --reset-root-password; systemctl start roster`,
-    );
+    const [reset] = /roster recover [^`]*--reset-root-password/.exec(readPage('docs/recovery.md'))!;
+    await hosts.run(MEMBERS.a, `systemctl stop roster; echo third | ${reset}; systemctl start roster`);
     await expect(logIn('second')).rejects.toThrow('authentication failed');
     await logIn('third');
     await expectWorking(saved);

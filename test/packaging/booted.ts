@@ -80,7 +80,7 @@ export class BootedSystemd {
     return new BootedSystemd(unshare, cgroups);
   }
 
-  /** The process ID of systemd, as seen from outside; 0 until it exists. */
+  /** The process ID of systemd, as seen from outside. */
   get pid(): number {
     return childOf(this.#unshare.pid!);
   }
@@ -95,7 +95,7 @@ export class BootedSystemd {
     const gone = new Promise((resolve) => this.#unshare.once('exit', resolve));
     if (this.#unshare.exitCode === null) {
       // Its end is that of all its processes, for which `unshare` waits.
-      process.kill(this.pid || this.#unshare.pid!, 'SIGKILL');
+      process.kill(this.pid, 'SIGKILL');
       await gone;
     }
     for (const folder of this.#cgroups)
