@@ -1,19 +1,17 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
-import { readTlsFiles } from '../../lib/host/credential-files.ts';
-import { bundleFiles } from '../../server/programs/setup/bundle.ts';
 import { BootedSystemd } from '../packaging/booted.ts';
 import { DebianHosts } from '../packaging/debian-hosts.ts';
 import { findExecutable, release } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { readPage } from './pages.ts';
-import { Load, request } from './production-load.ts';
 import { readRunbook, runInSession } from './runbook.ts';
 
+const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 const SOON = { timeout: 60_000, interval: 250 };
 const MEMBERS = { a: '10.0.0.1', b: '10.0.0.2', c: '10.0.0.3' };
 const ADDRESSES = Object.values(MEMBERS);
@@ -49,12 +47,13 @@ const root = isPossible ? findDownload('debianRoot') : undefined;
 describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000, retry: 0 }, () => {
   let directory = '';
   let hosts: DebianHosts;
-  let load: Load;
   let weight = 1;
   const run = (commands: string, password?: string) =>
     runInSession(directory, `${hosts.bin}:${release}:${process.env.PATH}`, commands, password);
   const onMembers = (script: string) => Promise.all(ADDRESSES.map((address) => hosts.run(address, script)));
   const logIn = (password: string) => run(`rosterctl --command-timeout 30s --user root:${password} user list`);
+  const listWrites = async () => (await hosts.run(AGENT, 'cat /run/writes')).split('\n').slice(0, -1);
+  const countWrites = async () => (await listWrites()).length;
   const countVoters = async () => (await run('rosterctl member list')).match(/ started, .*false$/gm)?.length;
 
   beforeAll(async () => {
@@ -67,18 +66,29 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     context.onTestFailed(async () => void process.stderr.write(await hosts.readLogs()));
   });
   afterAll(async () => {
-    await load?.stop();
     await hosts?.close();
     rmSync(directory, { recursive: true, force: true });
   });
 
+  /** The application shares the agent's certificate, so that the guide rotates it. */
+  async function startLoad() {
+    hosts.install(AGENT, process.execPath);
+    await run(`scp -r '${PACKAGE}'{package.json,dist/client,dist/chunks,test/docs/production-load.mjs} root@${AGENT}:/opt/
+      rosterctl role add load
+      rosterctl role grant-permission load write --prefix /load/
+      rosterctl user grant-role agent load`);
+    await expect.poll(() => hosts.run(AGENT, `bash -c ': < /dev/tcp/${PROXY}/80'`), SOON).toBe('');
+    const args = `/opt/client/index.js /etc/roster/agent http://${PROXY} ${ADDRESSES.join(' ')}`;
+    await hosts.run(AGENT, `touch /run/writes; systemd-run --unit roster-load node /opt/production-load.mjs ${args}`);
+  }
+
   /** A change travels from the agent to the proxy, every member has the writes, and no request has failed. */
   async function expectWorking(writes?: readonly string[]) {
-    const count = load.acknowledged.length;
+    const count = await countWrites();
     await hosts.run(AGENT, `echo '${service(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`);
     await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), SOON).toContain(`weight=${weight};`);
-    await expect.poll(() => load.acknowledged.length, SOON).toBeGreaterThan(count);
-    const expected = writes ?? [...load.acknowledged];
+    await expect.poll(countWrites, SOON).toBeGreaterThan(count);
+    const expected = writes ?? (await listWrites());
     for (const address of ADDRESSES) {
       const read = `ETCDCTL_ENDPOINTS=${address} rosterctl --command-timeout 30s get --prefix --keys-only /load/`;
       const stored = new Set((await run(read)).split('\n'));
@@ -87,7 +97,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
         `lost on ${address}`,
       ).toEqual([]);
     }
-    expect([...load.responses]).toEqual(['web']);
+    expect(await hosts.run(AGENT, 'sort -u /run/responses')).toBe('web\n');
   }
 
   it('sets up a cluster that passes the production checklist', async (context) => {
@@ -104,16 +114,27 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     const files = { 'web.toml': service(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
 
-    console.log(await run(SETUP, 'first'));
-    await expect.poll(() => request(`http://${PROXY}`), SOON).toBe('web');
-    const tls = readTlsFiles(bundleFiles(join(directory, 'tls/root')));
-    load = new Load(new Client({ endpoints: ADDRESSES, tls }), `http://${PROXY}`);
+    expect(await run(SETUP, 'first')).toContain('3/3 members healthy');
+    await startLoad();
     await expectWorking();
     expect(await hosts.run(AGENT, 'systemctl is-active roster-backup.timer; ls /var/backups/roster')).toContain('.db');
     for (const user of ['agent', 'renderer', 'backup']) {
       const put = `ETCDCTL_CERT=tls/${user}/cert.pem ETCDCTL_KEY=tls/${user}/key.pem rosterctl put /config/a 1`;
       await expect(run(put)).rejects.toThrow('permission denied');
     }
+  });
+
+  it('rejects settings that a packaged service could not use', async () => {
+    const initBackup = (directory: string) =>
+      hosts.run(
+        PROXY,
+        `mkdir -m 700 ${directory}; cp /etc/roster/renderer/* ${directory}
+        roster init backup --endpoints ${MEMBERS.a} --tls ${directory}`,
+      );
+    await expect(initBackup('/root/tls')).rejects.toThrow('move the files under /etc/roster');
+    await expect(initBackup('/etc/private')).rejects.toThrow('user roster cannot open /etc/private');
+    expect(await hosts.run(PROXY, 'roster init --name old')).toContain('overrides the packaged unit');
+    await expect(hosts.run(PROXY, 'roster init member')).rejects.toThrow('would ignore /etc/default/roster');
   });
 
   it('replaces a dead leader', async () => {
@@ -165,7 +186,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   });
 
   it('restores a backup, and resets the root password', async () => {
-    const saved = [...load.acknowledged];
+    const saved = await listWrites();
     await hosts.run(AGENT, 'systemctl start roster-backup');
     await run('rosterctl del --prefix /load/');
     await onMembers('systemctl stop roster; mkdir /backups /root/old; mv /var/lib/roster/* /root/old');

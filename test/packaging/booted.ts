@@ -95,7 +95,8 @@ export class BootedSystemd {
     const gone = new Promise((resolve) => this.#unshare.once('exit', resolve));
     if (this.#unshare.exitCode === null) {
       // Its end is that of all its processes, for which `unshare` waits.
-      process.kill(this.pid, 'SIGKILL');
+      // Before `unshare` has forked, the ID is 0, which would signal this process group.
+      process.kill(this.pid || this.#unshare.pid!, 'SIGKILL');
       await gone;
     }
     for (const folder of this.#cgroups)

@@ -6,12 +6,6 @@ const ADDRESS = /([\w][\w.-]*):(2379|2380|2381|8090|8091)\b/g;
 /** Replaces the addresses of a deployment by free ports of 127.0.0.1, so that its commands run on one machine. */
 export class Places {
   readonly #ports = new Map<string, Promise<number>>();
-  readonly #hostOf: (name: string) => string;
-
-  /** `hostOf` returns the same host for all names and addresses that it has. */
-  constructor(hostOf = (name: string) => name) {
-    this.#hostOf = hostOf;
-  }
 
   /** `host` is the host on which the text is used: its 0.0.0.0 and 127.0.0.1 are its own. */
   async translate(text: string, host: string): Promise<string> {
@@ -19,7 +13,7 @@ export class Places {
     let end = 0;
     for (const match of text.matchAll(ADDRESS)) {
       const [address, name, port] = match as unknown as [string, string, string];
-      const target = name === '0.0.0.0' || name === '127.0.0.1' ? host : this.#hostOf(name);
+      const target = name === '0.0.0.0' || name === '127.0.0.1' ? host : name;
       translated += `${text.slice(end, match.index)}${await this.at(target, Number(port))}`;
       end = match.index + address.length;
     }

@@ -19,7 +19,10 @@ export const memberFlags = {
   ...addressFlags,
   name: text('', 'name of this member (default: from the certificate, or the hostname)'),
   address: text('', `address that other hosts use to reach this member (default: from the certificate, or ${LOCAL})`),
-  'data-dir': literal('', `data directory (default: the current setting, or ${DATA_DIR})`),
+  'data-dir': literal(
+    '',
+    `data directory; the packaged unit needs ReadWritePaths= for another location (default: the current setting, or ${DATA_DIR})`,
+  ),
   ...serviceFlags,
 } as const satisfies FlagTable;
 
