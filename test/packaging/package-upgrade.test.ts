@@ -1,13 +1,9 @@
 /** Three hosts under systemd, each with a member, an agent, a renderer and nginx, upgrade the package under load. */
-import { execFile, execFileSync } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.ts';
-import { sleep } from '../../lib/host/wait.ts';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { buildRelease, hasRelease } from '../e2e/cluster/releases.ts';
 import { findExecutable, release } from '../support/executable.ts';
@@ -18,15 +14,14 @@ import { debianPackage } from './debian-package.ts';
 import { UNITS } from './units.ts';
 
 const PREVIOUS = { commit: '799d9692', version: '0.2.0' };
-const SOON = { timeout: 120_000 };
+const SOON = { timeout: 120_000, interval: 500 };
 const LONG = { timeout: 1_200_000 };
 const HOSTS = [1, 2, 3];
-const BACKEND = '10.54.0.100';
-const BRIDGE = 'upgrade';
+const CTL = 'rosterctl --user root:pw --command-timeout 30s';
+const CURL = 'curl --silent --fail --max-time 30';
 
 const addressOf = (host: number) => `10.54.0.${host}`;
 const endpoints = HOSTS.map((host) => `${addressOf(host)}:2379`);
-const ip = (line: string) => void execFileSync('ip', line.split(' '));
 
 const configure = (host: number) => `cat >> /etc/default/roster <<END
 ETCD_NAME=m${host}
@@ -50,14 +45,15 @@ END
 cat > /etc/roster/services.d/web.toml <<END
 [[service]]
 name = "web"
-ip = "${BACKEND}"
-port = ${8000 + host}
+ip = "${addressOf(host)}"
+port = 8000
 END
 cat > /etc/confd/templates/nginx.tmpl <<END
 pid /run/nginx.pid;
 events {}
 http {
   upstream web { server 127.0.0.1:1 down; {{range getvs "/services/web/*"}}server {{.}};{{end}} }
+  server { listen 8000; return 200 ${host}; }
   server { listen 80; keepalive_timeout 0; location / { proxy_pass http://web; proxy_next_upstream off; } }
 }
 END
@@ -87,77 +83,72 @@ async function buildPackages(): Promise<string> {
   return output;
 }
 
-async function startHost(host: number, packages: string): Promise<BootedSystemd> {
-  const backend = createServer((_request, response) => response.end(`${host}`));
-  await once(backend.listen(8000 + host, BACKEND), 'listening');
-  onTestFinished(() => void backend.close());
+async function startHost(packages: string): Promise<BootedSystemd> {
   const systemd = await BootedSystemd.boot(packages);
   onTestFinished(() => systemd.stop());
   const readState = () => systemd.run('systemctl is-system-running || true').catch(() => '');
   await expect.poll(readState, SOON).toMatch(/running|degraded/);
-  ip(`link add ${BRIDGE}${host} up master ${BRIDGE} type veth peer name eth0 netns ${systemd.pid}`);
-  await systemd.run(`ip address add ${addressOf(host)}/24 dev eth0 && ip link set eth0 up`);
   // Container images have a policy that forbids restarts.
   await systemd.run('rm -f /usr/sbin/policy-rc.d && dpkg --install /opt/program/old.deb');
   return systemd;
 }
 
-function startLoad(operation: (n: number) => Promise<unknown>) {
-  const succeeded: number[] = [];
-  const errors: unknown[] = [];
-  let isRunning = true;
-  const running = (async () => {
-    for (let n = 0; isRunning; n++, await sleep(5)) {
-      await operation(n).then(
-        () => succeeded.push(n),
-        (error) => errors.push(error),
-      );
-    }
-  })();
-  const stop = () => {
-    isRunning = false;
-    return running;
-  };
-  onTestFinished(stop);
-  const advance = () => expect.poll(() => succeeded.length, SOON).toBeGreaterThan(succeeded.length + 200);
-  return { succeeded, errors, advance, stop };
+/** The first host has the bridge, so the network exists only in the hosts' namespaces. */
+async function connectHosts(hosts: readonly BootedSystemd[]): Promise<void> {
+  const ip = (line: string) => promisify(execFile)('nsenter', `-t ${hosts[0]!.pid} -n ip ${line}`.split(' '));
+  await ip('link add eth0 type bridge');
+  for (const [i, systemd] of hosts.entries()) {
+    if (i > 0) await ip(`link add port${i} up master eth0 type veth peer name eth0 netns ${systemd.pid}`);
+    await systemd.run(`ip address add ${addressOf(HOSTS[i]!)}/24 dev eth0 && ip link set eth0 up`);
+  }
 }
 
-async function request(host: number): Promise<string> {
-  const response = await fetch(`http://${addressOf(host)}/`);
-  if (!response.ok) throw new Error(`the proxy on host ${host} returned ${response.status}`);
-  return response.text();
+/** Repeats `command` with a counter in $n and each address in turn in $host, until the host stops. */
+async function startLoad(systemd: BootedSystemd, name: string, command: string) {
+  await systemd.run(`cd /run; touch ${name}.ok ${name}.failed
+    exec > /dev/null 2>&1
+    for n in $(seq 200000); do
+      host=10.54.0.$((n % ${HOSTS.length} + 1))
+      if ${command}; then echo $n >> ${name}.ok; else echo $n >> ${name}.failed; fi
+    done &`);
+  const list = async (outcome: 'ok' | 'failed') =>
+    (await systemd.run(`cat /run/${name}.${outcome}`)).match(/\d+/g) ?? [];
+  const count = async () => (await list('ok')).length;
+  const advance = async () => {
+    const before = await count();
+    await expect.poll(count, SOON).toBeGreaterThan(before + 30);
+  };
+  return { list, advance };
 }
 
 const isPossible =
   TIER === 'soak' &&
-  process.env.ROSTER_TEST_NETWORK !== 'host' &&
   BootedSystemd.obstacle() === undefined &&
   hasRelease(PREVIOUS.commit) &&
   findExecutable() !== undefined;
 
 it.skipIf(!isPossible)('a package upgrade loses no write, registration or request', LONG, async (context) => {
-  requirePeers(context, 'nginx', 'ip');
+  requirePeers(context, 'nginx', 'ip', 'curl');
   const packages = await buildPackages();
-  ip(`link add ${BRIDGE} up type bridge`);
-  onTestFinished(() => ip(`link delete ${BRIDGE}`));
-  ip(`address add ${BACKEND}/24 dev ${BRIDGE}`);
-  const hosts = await Promise.all(HOSTS.map((host) => startHost(host, packages)));
+  const hosts = await Promise.all(HOSTS.map(() => startHost(packages)));
+  const first = hosts[0]!;
+  await connectHosts(hosts);
   await Promise.all(hosts.map((systemd, i) => systemd.run(configure(HOSTS[i]!))));
   const expectBackends = async (backends: readonly number[]) => {
-    for (const host of HOSTS) {
-      const sample = async () => new Set(await Promise.all([...HOSTS, ...HOSTS].map(() => request(host).then(Number))));
-      await expect.poll(sample, SOON).toEqual(new Set(backends));
+    for (const systemd of hosts) {
+      const sample = async () => new Set(await systemd.run(`${CURL} 'http://127.0.0.1/[1-9]'`));
+      await expect.poll(sample, SOON).toEqual(new Set(backends.map(String)));
     }
   };
   await expectBackends(HOSTS);
 
-  const client = connect({ endpoints, user: 'root', password: 'pw', timeoutMs: 30_000 });
-  onTestFinished(() => client.close());
-  const list = async (name: string) => (await client.etcd.range({ key: `/${name}/`, range_end: `/${name}0` })).kvs;
-  const registered = await list('services');
-  const writes = startLoad((n) => client.etcd.put(`/load/${n}`, 'x'));
-  const requests = startLoad((n) => request(HOSTS[n % HOSTS.length]!));
+  // A key that was ever deleted has a new creation revision.
+  const listRegistrations = async () =>
+    (await first.run(`${CTL} get --prefix /services/ -w json`)).match(/"create_revision":\d+/g);
+  const registered = await listRegistrations();
+  expect(registered).toHaveLength(HOSTS.length);
+  const writes = await startLoad(first, 'writes', `${CURL} -u root:pw -X PUT -d x http://$host:2379/kv//load/$n`);
+  const requests = await startLoad(first, 'requests', `${CURL} http://$host/`);
   await writes.advance();
   for (const systemd of hosts) {
     // Without a terminal, a conffile prompt would fail the upgrade.
@@ -166,24 +157,20 @@ it.skipIf(!isPossible)('a package upgrade loses no write, registration or reques
       const script = `systemctl is-active ${unit}; readlink /proc/$(systemctl show -p MainPID --value ${unit})/exe`;
       await expect.poll(() => systemd.run(script), SOON).toBe('active\n/usr/bin/roster\n');
     }
-    await systemd.run('rosterctl --user root:pw --command-timeout 30s doctor');
+    await systemd.run(`${CTL} doctor`);
     expect(await systemd.run('find /etc/default -name "roster*" -perm /o=r')).toBe('');
     await Promise.all([writes.advance(), requests.advance()]);
   }
-  const readVersion = async () => (await fetch(`http://${endpoints[0]}/version`)).json();
+  const readVersion = async () => JSON.parse(await first.run(`${CURL} http://127.0.0.1:2379/version`));
   await expect.poll(readVersion, SOON).toMatchObject({ clusterRelease: ROSTER_VERSION });
-  // A key that was ever deleted has a new creation revision.
-  expect(await list('services')).toMatchObject(
-    registered.map(({ key, create_revision }) => ({ key, create_revision })),
-  );
-  await hosts[0]!.run('rm /etc/roster/services.d/web.toml');
-  await expectBackends(HOSTS.slice(1));
+  expect(await listRegistrations()).toEqual(registered);
 
-  await Promise.all([writes.stop(), requests.stop()]);
-  const stored = new Set((await list('load')).map(({ key }) => key));
-  expect(writes.succeeded.filter((n) => !stored.has(`/load/${n}`))).toEqual([]);
-  expect(requests.errors).toEqual([]);
-  process.stderr.write(
-    `${writes.succeeded.length} writes acknowledged, ${writes.errors.length} failed; ${requests.succeeded.length} requests\n`,
-  );
+  const acknowledged = await writes.list('ok');
+  const stored = new Set((await first.run(`${CTL} get --prefix /load/ --keys-only`)).match(/\d+/g));
+  expect(acknowledged.filter((n) => !stored.has(n))).toEqual([]);
+  expect(await requests.list('failed')).toEqual([]);
+  process.stderr.write(`${acknowledged.length} writes, ${(await requests.list('ok')).length} proxied requests\n`);
+
+  await first.run('rm /etc/roster/services.d/web.toml');
+  await expectBackends(HOSTS.slice(1));
 });
