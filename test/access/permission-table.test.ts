@@ -8,16 +8,24 @@ const PAGE = fileURLToPath(new URL('../../docs/keys.md', import.meta.url));
 const TABLE = /(?<=<!-- Generated: .* -->\n\n)(?:\|.*\n)+/;
 const PLACEHOLDERS = { prefix: '<prefix>', service: '<service>/', node: '<node>/' };
 
-function formatRow({ prefixes, per, read = [], readwrite = [] }: Rule): string {
+function toCells({ prefixes, per, read = [], readwrite = [] }: Rule): string[] {
   const keys = prefixes
     .map((prefix) => prefix.replace(SYSTEM_PREFIX, '') + (per === undefined ? '' : PLACEHOLDERS[per]))
     .map((prefix) => (prefix === '' ? 'All keys' : `\`${prefix}\``));
-  return `| ${[keys, read, readwrite].map((cell) => cell.join(', ')).join(' | ')} |\n`;
+  return [keys, read, readwrite].map((cell) => cell.join(', '));
+}
+
+/** Aligns the columns as the formatter does. */
+function formatTable(head: string[], rows: string[][]): string {
+  const widths = head.map((title, i) => Math.max(title.length, ...rows.map((row) => row[i]!.length)));
+  return [head, widths.map((width) => '-'.repeat(width)), ...rows]
+    .map((row) => `| ${row.map((cell, i) => cell.padEnd(widths[i]!)).join(' | ')} |\n`)
+    .join('');
 }
 
 it('docs/keys.md lists the permissions of the presets', async () => {
   const page = readFileSync(PAGE, 'utf8');
-  const table = `| Prefix | read | readwrite |\n| --- | --- | --- |\n${RULES.map(formatRow).join('')}`;
+  const table = formatTable(['Prefix', 'read', 'readwrite'], RULES.map(toCells));
   expect(page).toMatch(TABLE);
   await expect(page.replace(TABLE, table)).toMatchFileSnapshot(PAGE);
 });
