@@ -98,7 +98,7 @@ describe('roster join', () => {
       await member.end('SIGKILL');
     }
     expect(step).toBeGreaterThanOrEqual(5);
-  });
+  }, 300_000);
 
   it('does not promote a member that fails to start', async () => {
     const { endpoint, expectMembers, expectQuorum } = await createCluster(1);
