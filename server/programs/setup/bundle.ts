@@ -40,7 +40,7 @@ export function readCertificate(directory: string, side: Side = ''): X509Certifi
 
 export function readHolder(directory: string): Holder {
   const kind = existsSync(bundleFiles(directory, 'peer-').cert) ? 'member' : 'client';
-  const { subject = '', subjectAltName = '' } = readCertificate(directory, kind === 'member' ? 'peer-' : '');
+  const { subject, subjectAltName = '' } = readCertificate(directory, kind === 'member' ? 'peer-' : '');
   const hosts = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)].map(([, address]) =>
     isIP(address!) === 6 ? new SocketAddress({ address, family: 'ipv6' }).address : address!,
   );
