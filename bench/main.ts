@@ -1,4 +1,5 @@
 /** `npm run bench -- NAME [options]`: benchmarks of Roster beside etcd, on the same machine. */
+
 import { benchRegistrators } from './agents/registrators.ts';
 import { benchRenderers } from './agents/renderers.ts';
 import { benchBigRead } from './big-read.ts';
@@ -9,6 +10,7 @@ import { benchConsul } from './consul.ts';
 import { benchCores } from './cores.ts';
 import { benchDns } from './dns.ts';
 import { takeEtcdFlag } from './etcd-binary.ts';
+import { benchFleet } from './fleet/command.ts';
 import { benchHaproxy } from './haproxy.ts';
 import { benchOutages } from './outages/command.ts';
 import { benchOverwrite } from './overwrite.ts';
@@ -39,6 +41,7 @@ const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   render: benchRender,
   renderers: benchRenderers,
   registrators: benchRegistrators,
+  fleet: benchFleet,
   haproxy: benchHaproxy,
   outages: benchOutages,
   releases: benchReleases,

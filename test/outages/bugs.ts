@@ -55,7 +55,13 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'never-resumes',
-    patches: [{ file: 'registrator/operate/overrides', find: 'toValues(lists));', replace: 'new Map([...this.#values, ...toValues(lists)]));' }],
+    patches: [
+      {
+        file: 'registrator/operate/overrides',
+        find: 'toValues(lists));',
+        replace: 'new Map([...this.#values, ...toValues(lists)]));',
+      },
+    ],
     faults: ['drainInstances'],
     checker: 'convergence',
   },

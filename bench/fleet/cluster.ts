@@ -1,0 +1,94 @@
+/** Three members with TLS and authentication. The ports are fixed, because the benchmark has its own network namespace. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { hashSync } from 'bcryptjs';
+import { Client } from '../../client/client.ts';
+import { prefixRange } from '../../client/key.ts';
+import { rpcs } from '../../core/rpc/table.ts';
+import { listGrants } from '../../model/access/presets.ts';
+import { bundleFiles, type Side } from '../../server/programs/setup/bundle.ts';
+import { ROSTER_MAIN } from '../programs.ts';
+import { MemberUnderTest } from '../servers.ts';
+import { PASSWORD, type Plan, userOf } from './plan.ts';
+
+const NAMES = ['a', 'b', 'c'];
+const BCRYPT_COST = 10;
+const PERMISSION_TYPES = { read: 0, readwrite: 2 } as const;
+/** Only agents use this address, so that a partition does not cut off the benchmark and the renderer. */
+const AGENT_ADDRESS = '127.0.0.2';
+const LOCAL_PORT = 2370;
+
+export const AGENT_ENDPOINTS = NAMES.map((_, index) => `https://${AGENT_ADDRESS}:${2380 + index}`);
+export const LOCAL_ENDPOINTS = NAMES.map((_, index) => `http://127.0.0.1:${LOCAL_PORT + index}`);
+const PEER_URLS = NAMES.map((_, index) => `https://127.0.0.1:${2390 + index}`);
+
+export interface Cluster {
+  readonly members: readonly MemberUnderTest[];
+  /** Logged in as root. */
+  readonly client: Client;
+}
+
+export const hashPassword = (): string => hashSync(PASSWORD, BCRYPT_COST);
+
+export const certificateFiles = ({ directory }: Plan, holder: string, side?: Side) =>
+  bundleFiles(join(directory, 'tls', holder), side);
+
+export async function startCluster(plan: Plan): Promise<Cluster> {
+  const holders = NAMES.map((name) => `${name}=127.0.0.1,${AGENT_ADDRESS}`);
+  for (const args of [['ca'], ['member', ...holders], ['client', 'agent']]) {
+    execFileSync(process.execPath, [ROSTER_MAIN, 'tls', ...args], { cwd: plan.directory });
+  }
+  const members = NAMES.map((name, index) => createMember(plan, name, index));
+  for (const member of members) member.start();
+  await Promise.all(members.map((member) => member.answering()));
+  const client = new Client({ endpoints: LOCAL_ENDPOINTS, user: 'root', password: PASSWORD, timeoutMs: 30_000 });
+  await enableAuth(plan, client);
+  return { members, client };
+}
+
+/** Drops all packets between agents and members while `work` runs. */
+export async function partitioned(work: () => Promise<void>): Promise<void> {
+  for (const side of ['-s', '-d']) execFileSync('iptables', ['-A', 'INPUT', side, AGENT_ADDRESS, '-j', 'DROP']);
+  await work();
+  execFileSync('iptables', ['-F', 'INPUT']);
+}
+
+function createMember(plan: Plan, name: string, index: number): MemberUnderTest {
+  const [client, peer] = [certificateFiles(plan, name), certificateFiles(plan, name, 'peer-')];
+  const dataDir = join(plan.directory, name);
+  const settings = {
+    name,
+    'data-dir': dataDir,
+    // Only for creating users quickly. Their hashes are then replaced with one of the default cost.
+    'bcrypt-cost': 4,
+    'initial-cluster': NAMES.map((each, at) => `${each}=${PEER_URLS[at]}`).join(','),
+    'listen-client-urls': `${AGENT_ENDPOINTS[index]},${LOCAL_ENDPOINTS[index]}`,
+    'advertise-client-urls': AGENT_ENDPOINTS[index],
+    'listen-peer-urls': PEER_URLS[index],
+    'initial-advertise-peer-urls': PEER_URLS[index],
+    'cert-file': client.cert,
+    'key-file': client.key,
+    ...(plan.auth === 'certificate' && { 'trusted-ca-file': client.ca, 'client-cert-auth': true }),
+    'peer-cert-file': peer.cert,
+    'peer-key-file': peer.key,
+    'peer-trusted-ca-file': peer.ca,
+  };
+  const flags = Object.entries(settings).map(([flag, value]) => `--${flag}=${value}`);
+  return new MemberUnderTest('roster', LOCAL_PORT + index, dataDir, flags);
+}
+
+async function enableAuth(plan: Plan, client: Client): Promise<void> {
+  await client.call(rpcs.roleAdd, { name: 'agent' });
+  for (const { prefix, access } of listGrants('agent')) {
+    const perm = { permType: PERMISSION_TYPES[access], ...prefixRange(prefix) };
+    await client.call(rpcs.roleGrantPermission, { name: 'agent', perm });
+  }
+  const hashedPassword = btoa(hashPassword());
+  const users = new Set(Array.from({ length: plan.agents }, (_, agent) => userOf(plan, agent))).add('root');
+  for (const user of users) {
+    await client.call(rpcs.userAdd, { name: user, password: PASSWORD });
+    await client.call(rpcs.userChangePassword, { name: user, hashedPassword });
+    await client.call(rpcs.userGrantRole, { user, role: user === 'root' ? 'root' : 'agent' });
+  }
+  await client.call(rpcs.authEnable, {});
+}

@@ -1,0 +1,104 @@
+/** `npm run bench -- fleet`: thousands of agents against three members with TLS and authentication. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { short, table } from '../report/tables.ts';
+import { type Outcome, PHASES } from './phases.ts';
+import { AUTH_METHODS, INSTANCES_PER_SERVICE, type Plan } from './plan.ts';
+import type { Job } from './site-main.ts';
+
+const help = `npm run bench -- fleet [options]
+  --agents 100,1000   fleet sizes; each agent has ten instances and reads one service
+  --auth certificate  or password (one shared user), or passwords (a user for each)
+  --phases LIST       what follows the cold start (default: all)
+      idle            30 s without changes
+      change          100 changes of the service that every agent reads
+      upgrade         all agents restart, 2% at a time
+      restart         all members are killed, and start 20 s later
+      leader          the leader is killed
+      partition       all packets of agents are dropped until every lease expires
+      throttled       the same, and the three members recover on half a core
+  --verbose           also print raw figures and a sample of the agents' warnings
+
+Requires root, unshare, ip and iptables. A phase's time ends when every key is in
+the store and every agent is current. Its counts include the following 20 s.`;
+
+const SITE_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
+const SANDBOX = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');
+const MIB = 1024 * 1024;
+
+const COLUMNS: Readonly<Record<string, (outcome: Outcome) => string | number>> = {
+  seconds: ({ seconds }) => short(seconds),
+  requests: ({ requests }) => requests,
+  MiB: ({ bytes }) => short(bytes / MIB),
+  'store CPU s': ({ storeCpuSeconds }) => short(storeCpuSeconds),
+  'agent CPU s': ({ agentCpuSeconds }) => short(agentCpuSeconds),
+  'keys written': ({ writtenKeys }) => writtenKeys,
+  'leases lost': ({ expiredLeases }) => expiredLeases,
+  elections: ({ elections }) => elections,
+  reloads: ({ reloads }) => reloads,
+  'member MiB': ({ residentBytes }) => short(residentBytes / MIB),
+};
+
+export async function benchFleet(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      agents: { type: 'string', default: '100,1000' },
+      auth: { type: 'string', default: 'certificate' },
+      phases: { type: 'string', default: Object.keys(PHASES).join(',') },
+      verbose: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  const sizes = values.agents.split(',').map(Number);
+  const phases = [...new Set(`start,${values.phases}`.split(','))];
+  const auth = AUTH_METHODS.find((method) => method === values.auth);
+  const isValid =
+    sizes.every((size) => Number.isInteger(size) && size >= INSTANCES_PER_SERVICE) &&
+    phases.every((phase) => Object.hasOwn(PHASES, phase));
+  if (values.help || auth === undefined || !isValid) {
+    process.exitCode = values.help ? 0 : 2;
+    return console.log(help);
+  }
+  let smallest: readonly Outcome[] | undefined;
+  for (const agents of sizes) {
+    const outcomes = runSite({ agents, auth }, phases, values.verbose);
+    console.log(`\n${agents} agents, --auth ${auth}\n\n${formatOutcomes(phases, outcomes, smallest)}`);
+    smallest ??= outcomes;
+  }
+}
+
+/** The kernel ends all of the site's processes with its PID namespace. */
+function runSite(fleet: Omit<Plan, 'directory'>, phases: readonly string[], isVerbose: boolean): Outcome[] {
+  const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
+  const job: Job = { plan: { ...fleet, directory }, phases, isVerbose };
+  const args = [...SANDBOX, 'ip link set lo up && "$@"', 'sh', process.execPath, SITE_MAIN, JSON.stringify(job)];
+  const env = {
+    PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
+    ROSTER_BENCH_NODE_FLAGS: process.env.ROSTER_BENCH_NODE_FLAGS,
+  };
+  const { status, stdout } = spawnSync('unshare', args, {
+    env,
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  rmSync(directory, { recursive: true, force: true });
+  if (status !== 0) throw new Error(`the run with ${fleet.agents} agents failed; see --help for its requirements`);
+  return JSON.parse(stdout) as Outcome[];
+}
+
+function formatOutcomes(phases: readonly string[], outcomes: readonly Outcome[], base?: readonly Outcome[]): string {
+  const head = ['phase', ...Object.keys(COLUMNS), ...(base ? ['growth: bytes', 'store CPU'] : [])];
+  const rows = outcomes.map((outcome, index) => {
+    const cells = Object.values(COLUMNS).map((format) => format(outcome).toLocaleString('en'));
+    const growth = (name: 'bytes' | 'storeCpuSeconds'): string =>
+      `${(outcome[name] / base![index]![name]).toFixed(1)}x`;
+    return [phases[index]!, ...cells, ...(base ? [growth('bytes'), growth('storeCpuSeconds')] : [])];
+  });
+  const remarks = outcomes.flatMap(({ remark }, index) => (remark ? `${phases[index]}: ${remark}` : []));
+  return [table(head, rows, [...head.keys()].slice(1)), '', ...remarks].join('\n');
+}

@@ -1,0 +1,73 @@
+/** One host of the fleet: the parts of `roster registrator --state-dir DIR --catalog on-demand`, without its listeners. */
+import { join } from 'node:path';
+import { Client, type ClientOptions } from '../../client/client.ts';
+import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { startAgent } from '../../registrator/agent.ts';
+import { OnDemandCatalog } from '../../registrator/catalog/on-demand.ts';
+import { shuffleEndpoints } from '../../registrator/command/store-flags.ts';
+import { OverrideWatch } from '../../registrator/operate/overrides.ts';
+import type { Sink, Source } from '../../registrator/source.ts';
+import { defaultLayouts } from '../../registrator/write/layouts.ts';
+import { hostnameOf, INSTANCES_PER_SERVICE, instancesOf, type Plan, POPULAR_SERVICE, TTL_SECONDS } from './plan.ts';
+
+export interface Host {
+  readonly ready: Promise<void>;
+  /** Whether the agent reports no problem, and the store has confirmed its complete view after `sinceMs`. */
+  isSettled(sinceMs: number): boolean;
+  setWeight(weight: number): void;
+  /** Like SIGUSR2. */
+  stop(): Promise<void>;
+}
+
+export interface HostParts {
+  readonly connection: ClientOptions;
+  readonly log: Logger;
+  /** Called with the highest weight in the popular service whenever that service changes. */
+  onWeight(weight: number): void;
+}
+
+export async function startHost(plan: Plan, index: number, { connection, log, onWeight }: HostParts): Promise<Host> {
+  const [hostname, layouts, ttlSeconds] = [hostnameOf(index), defaultLayouts(), TTL_SECONDS];
+  const stateDir = join(plan.directory, 'hosts', hostname);
+  const client = new Client({ ...connection, endpoints: shuffleEndpoints(connection.endpoints) });
+  let sink: Sink;
+  const setWeight = (weight: number): void => sink.set('bench', instancesOf(index, weight));
+  const source: Source = {
+    name: 'bench',
+    start(given) {
+      sink = given;
+      setWeight(1);
+      sink.ready();
+    },
+    async close() {},
+  };
+  const reporter = new NodeReporter(client, { node: hostname, role: 'agent', identity: stateDir, ttlSeconds, log });
+  const agent = await startAgent(
+    { hostname, layouts, ttlSeconds, stateDir, sources: [source] },
+    { client, reporter, log },
+  );
+  const overrides = new OverrideWatch(client, agent, log);
+  const catalog = new OnDemandCatalog(client, layouts, log);
+  const readers = () => ({ overrides: overrides.freshness, services: catalog.freshness });
+  reporter.addSources({ readers, holds: () => catalog.holds });
+  agent.node.reportTo(reporter);
+  const listPopular = () => catalog.named(POPULAR_SERVICE).filter(({ held }) => !held);
+  catalog.subscribe(POPULAR_SERVICE, () => onWeight(Math.max(...listPopular().map(({ weight }) => weight))));
+  return {
+    ready: agent.ready,
+    isSettled: (sinceMs) =>
+      agent.writes.trouble === '' &&
+      Object.values(readers()).every(
+        (reader) => reader?.state === 'current' && reader.confirmedAt.getTime() >= sinceMs,
+      ) &&
+      listPopular().length === INSTANCES_PER_SERVICE,
+    setWeight,
+    async stop() {
+      await overrides.close();
+      await agent.close({ kind: 'restart' });
+      await catalog.close();
+      client.close();
+    },
+  };
+}

@@ -1,0 +1,112 @@
+/** What happens to the fleet, in order. */
+import { monotonicMs } from '../../lib/host/boot.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { Histogram } from '../histogram.ts';
+import { short } from '../report/tables.ts';
+import { hashPassword, LOCAL_ENDPOINTS, partitioned } from './cluster.ts';
+import { TTL_SECONDS } from './plan.ts';
+import type { Figures, Site } from './site.ts';
+import { throttled } from './throttle.ts';
+
+export interface Outcome extends Figures {
+  readonly remark?: string;
+}
+
+/** One period of the agents' comparison with the store. */
+const IDLE_MS = 30_000;
+const CHANGES = 100;
+const CHANGE_INTERVAL_MS = 300;
+/** The share of the fleet that is restarting at any time. */
+const ROLLING_SHARE = 0.02;
+/** Long enough for a lease to expire. */
+const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
+const TIMED_HASHES = 10;
+
+export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> = {
+  async start(site) {
+    const hashSeconds = site.plan.auth === 'certificate' ? undefined : timeHash() * site.plan.agents;
+    const outcome = await recover(site, async () => {
+      await site.shards.ask('start');
+      await site.settle(0);
+    });
+    return hashSeconds ? { ...outcome, remark: `one hash for each agent takes ${short(hashSeconds)} s` } : outcome;
+  },
+
+  idle: (site) => site.measure(() => sleep(IDLE_MS)),
+
+  async change(site) {
+    const latencyMs = new Histogram();
+    const figures = await site.measure(async () => {
+      for (let weight = CHANGES; weight >= 1; weight--) {
+        await site.shards.ask('expectWeight', weight);
+        const startMs = monotonicMs();
+        const [arrivals] = await Promise.all([site.shards.ask('setWeight', weight), sleep(CHANGE_INTERVAL_MS)]);
+        latencyMs.record(Math.max(...arrivals) - startMs);
+      }
+      await site.settle(0);
+    });
+    const [p50, p99] = [0.5, 0.99].map((share) => short(latencyMs.percentile(share)));
+    return { ...figures, remark: `${CHANGES} changes reached the last agent in ${p50} ms (p50), ${p99} ms (p99)` };
+  },
+
+  upgrade: (site) =>
+    recover(site, async () => {
+      await site.shards.ask('restart', Math.ceil((site.plan.agents * ROLLING_SHARE) / site.shards.pids.length));
+      await site.settle(0);
+    }),
+
+  async restart(site) {
+    const { members } = site.cluster;
+    const outcome = await recover(site, async () => {
+      await Promise.all(members.map((member) => member.end('SIGKILL')));
+      await sleep(PAST_TTL_MS);
+      for (const member of members) member.start();
+      await site.settle();
+    });
+    return { ...outcome, seconds: outcome.seconds - PAST_TTL_MS / 1_000 };
+  },
+
+  async leader(site) {
+    const { client, members } = site.cluster;
+    const statuses = await Promise.all(LOCAL_ENDPOINTS.map((endpoint) => client.status(endpoint)));
+    const leader = members[statuses.findIndex((status) => status.leader === status.header?.member_id)]!;
+    return recover(site, async () => {
+      await leader.end('SIGKILL');
+      await site.settle();
+      leader.start();
+    });
+  },
+
+  async partition(site) {
+    await partitioned(() => site.expire());
+    return recover(site, () => site.settle());
+  },
+
+  async throttled(site) {
+    await partitioned(() => site.expire());
+    const pids = site.cluster.members.map(({ pid }) => pid);
+    return recover(site, () => throttled(pids, 0.5, () => site.settle()));
+  },
+};
+
+/** Times `work`, but keeps counting until a lease that it has starved would have expired. */
+async function recover(site: Site, work: () => Promise<void>): Promise<Outcome> {
+  let seconds = 0;
+  const figures = await site.measure(async () => {
+    const startMs = performance.now();
+    await work();
+    seconds = (performance.now() - startMs) / 1_000;
+    await sleep(PAST_TTL_MS);
+  });
+  return { ...figures, seconds };
+}
+
+/** Returns the seconds of the fastest of several. */
+function timeHash(): number {
+  const times = Array.from({ length: TIMED_HASHES }, () => {
+    const startMs = performance.now();
+    hashPassword();
+    return performance.now() - startMs;
+  });
+  return Math.min(...times) / 1_000;
+}

@@ -1,0 +1,42 @@
+/** The shape of a fleet. Services keep their size as it grows, so each agent always has the same work. */
+import type { Service } from '../../registrator/service.ts';
+
+export const INSTANCES_PER_AGENT = 10;
+export const INSTANCES_PER_SERVICE = 10;
+/** Every agent reads this service, as it would a database. The first agent runs one of its instances. */
+export const POPULAR_SERVICE = 'service-0-0';
+export const TTL_SECONDS = 15;
+export const PASSWORD = 'fleet-password';
+
+/** `password`: one user for all agents. `passwords`: a user for each. */
+export const AUTH_METHODS = ['certificate', 'password', 'passwords'] as const;
+
+export interface Plan {
+  readonly agents: number;
+  readonly auth: (typeof AUTH_METHODS)[number];
+  /** Has the certificates, the members' data and the agents' state. */
+  readonly directory: string;
+}
+
+export const hostnameOf = (agent: number): string => `host-${agent}`;
+export const userOf = ({ auth }: Plan, agent: number): string => (auth === 'passwords' ? hostnameOf(agent) : 'agent');
+
+export function instancesOf(agent: number, weight = 1): Service[] {
+  return Array.from({ length: INSTANCES_PER_AGENT }, (_, index) => {
+    const name = `service-${Math.floor(agent / INSTANCES_PER_SERVICE)}-${index}`;
+    const port = 8_000 + index;
+    const attrs = { weight: String(index === 0 ? weight : 1) };
+    const ip = `127.1.${agent >> 8}.${agent & 255}`;
+    return {
+      name,
+      id: `${hostnameOf(agent)}:${name}:${port}`,
+      ip,
+      port,
+      protocol: 'tcp',
+      state: 'up',
+      tags: [],
+      attrs,
+      origin: 'bench',
+    };
+  });
+}

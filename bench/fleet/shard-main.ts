@@ -1,0 +1,80 @@
+/** A process that runs a part of the fleet's hosts, and takes commands from `shards.ts`. */
+import { readFileSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { monotonicMs } from '../../lib/host/boot.ts';
+import { silentLogger } from '../../lib/host/log.ts';
+import { AGENT_ENDPOINTS, certificateFiles } from './cluster.ts';
+import { type Host, startHost } from './host.ts';
+import { PASSWORD, type Plan, userOf } from './plan.ts';
+
+const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: Plan; indexes: number[] };
+const files = certificateFiles(plan, 'agent');
+const [ca, cert, key] = [readFileSync(files.ca), readFileSync(files.cert), readFileSync(files.key)];
+const hosts = new Map<number, Host>();
+const warnings = new Map<string, number>();
+let awaited: { readonly weight: number; readonly hosts: Set<number>; resolve(atMs: number): void } | undefined;
+let arrival: Promise<number> = Promise.resolve(0);
+
+function warn({ reason = '' }: { reason?: string }, message: string): void {
+  const text = `${message}: ${reason.replace(/[\d.]+/g, 'N')}`;
+  warnings.set(text, (warnings.get(text) ?? 0) + 1);
+}
+
+async function start(index: number): Promise<Host> {
+  const credentials =
+    plan.auth === 'certificate'
+      ? { tls: { ca, cert, key } }
+      : { tls: { ca }, user: userOf(plan, index), password: PASSWORD };
+  const host = await startHost(plan, index, {
+    connection: { endpoints: AGENT_ENDPOINTS, ...credentials },
+    log: { ...silentLogger, warn, error: warn },
+    onWeight(weight) {
+      if (weight === awaited?.weight && awaited.hosts.delete(index) && awaited.hosts.size === 0)
+        awaited.resolve(monotonicMs());
+    },
+  });
+  hosts.set(index, host);
+  return host;
+}
+
+const commands = {
+  async start(): Promise<void> {
+    for (const index of indexes) {
+      await start(index);
+      await nextTurn();
+    }
+  },
+  async restart(concurrency: number): Promise<void> {
+    const queue = [...indexes];
+    const work = async (): Promise<void> => {
+      for (let index = queue.pop(); index !== undefined; index = queue.pop()) {
+        await hosts.get(index)!.stop();
+        await (await start(index)).ready;
+      }
+    };
+    await Promise.all(Array.from({ length: concurrency }, work));
+  },
+  countUnsettled: (sinceMs: number): number => indexes.filter((index) => !hosts.get(index)?.isSettled(sinceMs)).length,
+  expectWeight(weight: number): void {
+    arrival = new Promise((resolve) => {
+      awaited = { weight, hosts: new Set(indexes), resolve };
+    });
+  },
+  /** Resolves with the time at which the last host saw the expected weight. */
+  setWeight(weight: number): Promise<number> {
+    hosts.get(0)?.setWeight(weight);
+    return arrival;
+  },
+  takeWarnings(): [string, number][] {
+    const taken = [...warnings];
+    warnings.clear();
+    return taken;
+  },
+};
+
+export type Commands = typeof commands;
+
+process.on('message', ([name, argument]: [keyof Commands, number]) => {
+  void Promise.resolve(commands[name](argument)).then((result) => process.send?.({ result }));
+});
+process.once('disconnect', () => process.exit());

@@ -1,0 +1,47 @@
+/** The processes that run the fleet's hosts. One process for each would not fit in memory. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
+import { PATIENCE_MS } from '../agents/until.ts';
+import { profilingFlags } from '../programs.ts';
+import type { Plan } from './plan.ts';
+import type { Commands } from './shard-main.ts';
+
+const NODE_FLAGS = ['--max-old-space-size=8192', '--max-semi-space-size=64'];
+
+export class Shards {
+  readonly #children: readonly ChildProcess[];
+
+  constructor(plan: Plan) {
+    const count = Math.min(availableParallelism(), plan.agents);
+    this.#children = Array.from({ length: count }, (_, shard) => {
+      const indexes = [...Array(plan.agents).keys()].filter((index) => index % count === shard);
+      const execArgv = [...NODE_FLAGS, ...profilingFlags()];
+      return fork(new URL('shard-main.js', import.meta.url), [JSON.stringify({ plan, indexes })], { execArgv });
+    });
+  }
+
+  get pids(): number[] {
+    return this.#children.map(({ pid }) => pid!);
+  }
+
+  /** Calls must not overlap. */
+  ask<Name extends keyof Commands>(
+    name: Name,
+    ...args: Parameters<Commands[Name]>
+  ): Promise<Awaited<ReturnType<Commands[Name]>>[]> {
+    return Promise.all(
+      this.#children.map(async (child) => {
+        child.send([name, ...args]);
+        const [{ result }] = await once(child, 'message', { signal: AbortSignal.timeout(PATIENCE_MS) });
+        return result;
+      }),
+    );
+  }
+
+  async stop(): Promise<void> {
+    const running = this.#children.filter(({ connected }) => connected);
+    for (const child of running) child.disconnect();
+    await Promise.all(running.map((child) => once(child, 'exit')));
+  }
+}

@@ -1,0 +1,24 @@
+/** Runs the phases for one fleet, inside the namespaces that `command.ts` creates. Prints the outcomes as JSON. */
+import { type Outcome, PHASES } from './phases.ts';
+import type { Plan } from './plan.ts';
+import { Site } from './site.ts';
+
+export interface Job {
+  readonly plan: Plan;
+  readonly phases: readonly string[];
+  readonly isVerbose: boolean;
+}
+
+const { plan, phases, isVerbose } = JSON.parse(process.argv[2]!) as Job;
+const site = await Site.start(plan);
+const outcomes: Outcome[] = [];
+for (const phase of phases) {
+  console.error(`${plan.agents} agents: ${phase}`);
+  outcomes.push(await PHASES[phase]!(site));
+  const [warnings = []] = await site.shards.ask('takeWarnings');
+  if (!isVerbose) continue;
+  console.error(`  ${JSON.stringify(outcomes.at(-1))}`);
+  for (const [text, count] of warnings) console.error(`  ${count}x ${text}`);
+}
+await site.stop();
+console.log(JSON.stringify(outcomes));

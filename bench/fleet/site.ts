@@ -1,0 +1,121 @@
+/** A running cluster with its fleet, and the measurement of one phase. */
+import { prefixRange } from '../../client/key.ts';
+import { RosterError } from '../../core/errors.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
+import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
+import { PATIENCE_MS } from '../agents/until.ts';
+import { memoryOf } from '../proc.ts';
+import { type Cluster, startCluster } from './cluster.ts';
+import { Meter, type StoreCounts, sum, totalCpuSeconds } from './meter.ts';
+import { INSTANCES_PER_AGENT, type Plan } from './plan.ts';
+import { type RenderedProxy, startProxy } from './proxy.ts';
+import { Shards } from './shards.ts';
+
+const POLL_MS = 500;
+const PROGRESS_MS = 10_000;
+const LAYOUTS = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
+
+type Counts = StoreCounts & Record<'seconds' | 'agentCpuSeconds' | 'reloads' | 'revisions' | 'elections', number>;
+
+export interface Figures extends Counts {
+  /** Instance keys that were written. */
+  readonly writtenKeys: number;
+  /** Of the largest member. */
+  readonly residentBytes: number;
+}
+
+export class Site {
+  readonly plan: Plan;
+  readonly cluster: Cluster;
+  readonly shards: Shards;
+  readonly #proxy: RenderedProxy;
+  readonly #meter: Meter;
+
+  private constructor(plan: Plan, cluster: Cluster, proxy: RenderedProxy) {
+    this.plan = plan;
+    this.cluster = cluster;
+    this.shards = new Shards(plan);
+    this.#proxy = proxy;
+    this.#meter = new Meter(cluster.members);
+  }
+
+  static async start(plan: Plan): Promise<Site> {
+    const site = new Site(plan, await startCluster(plan), await startProxy(plan));
+    await site.shards.ask('takeWarnings');
+    return site;
+  }
+
+  async measure(work: () => Promise<void>): Promise<Figures> {
+    const before = await this.#count();
+    await work();
+    const counts = await this.#count();
+    for (const name of Object.keys(counts) as (keyof Counts)[]) counts[name] -= before[name];
+    const { client, members } = this.cluster;
+    const since = { min_mod_revision: before.revisions + 1, keys_only: true };
+    const written = await Promise.all(LAYOUTS.map((prefix) => client.range({ ...prefixRange(prefix), ...since })));
+    const memory = await Promise.all(members.map(({ pid }) => memoryOf(pid)));
+    const residentBytes = Math.max(...memory.map((each) => each.residentBytes));
+    return { ...counts, writtenKeys: sum(written.map(({ kvs }) => kvs.length)), residentBytes };
+  }
+
+  /** Waits until every agent has heard from the store after `sinceMs`, and the store and the proxy have everything. */
+  settle(sinceMs = Date.now()): Promise<void> {
+    return waitFor(async () => {
+      const unsettled = sum(await this.shards.ask('countUnsettled', sinceMs));
+      if (unsettled > 0) return `${unsettled} agents`;
+      const { agents } = this.plan;
+      const missing = 3 * agents * INSTANCES_PER_AGENT + 2 * agents - (await this.#countKeys(MARKERS_PREFIX));
+      if (missing > 0) return `${missing} keys`;
+      return (await this.#proxy.isCurrent()) ? undefined : 'the proxy';
+    });
+  }
+
+  /** Waits until only the node records are left, which outlast an outage. */
+  expire(): Promise<void> {
+    return waitFor(async () => ((await this.#countKeys()) > this.plan.agents ? 'leases to expire' : undefined));
+  }
+
+  async stop(): Promise<void> {
+    this.cluster.client.close();
+    await Promise.all([this.shards.stop(), this.#proxy.stop()]);
+    await Promise.all(this.cluster.members.map((member) => member.end('SIGTERM')));
+  }
+
+  async #countKeys(...others: string[]): Promise<number> {
+    const ranges = [...LAYOUTS, NODES_PREFIX, ...others].map(prefixRange);
+    const responses = await Promise.all(
+      ranges.map((range) => this.cluster.client.range({ ...range, count_only: true })),
+    );
+    return sum(responses.map(({ count }) => count));
+  }
+
+  async #count(): Promise<Counts> {
+    const { header } = await this.cluster.client.range({ key: '/', count_only: true });
+    return {
+      ...(await this.#meter.read()),
+      seconds: performance.now() / 1_000,
+      agentCpuSeconds: await totalCpuSeconds(this.shards.pids),
+      reloads: await this.#proxy.countReloads(),
+      revisions: header!.revision,
+      elections: header!.raft_term,
+    };
+  }
+}
+
+/** `findMissing` names what is still missing. */
+async function waitFor(findMissing: () => Promise<string | undefined>): Promise<void> {
+  const startMs = performance.now();
+  for (let reportedMs = startMs; ; await sleep(POLL_MS)) {
+    const missing = await findMissing().catch((error: unknown) => {
+      if (!(error instanceof RosterError)) throw error;
+      return `the store (${error.message})`;
+    });
+    if (missing === undefined) return;
+    if (performance.now() - startMs > PATIENCE_MS) throw new Error(`gave up waiting for ${missing}`);
+    if (performance.now() - reportedMs < PROGRESS_MS) continue;
+    reportedMs = performance.now();
+    console.error(`  waiting for ${missing}`);
+  }
+}

@@ -1,0 +1,25 @@
+import { sleep } from '../../lib/host/wait.ts';
+import { totalCpuSeconds } from './meter.ts';
+
+const SAMPLE_MS = 20;
+/** Like the period of a cgroup quota: unused time is not saved for longer. */
+const PERIOD_SECONDS = 0.1;
+
+/** Limits the processes together to a number of cores while `work` runs, by pausing them. */
+export async function throttled(pids: readonly number[], cores: number, work: () => Promise<void>): Promise<void> {
+  const done = new AbortController();
+  const signal = (name: NodeJS.Signals): void => {
+    for (const pid of pids) process.kill(pid, name);
+  };
+  const read = async (): Promise<number> => (performance.now() / 1_000) * cores - (await totalCpuSeconds(pids));
+  const limit = async (): Promise<void> => {
+    for (let [credit, before] = [0, await read()]; !done.signal.aborted; await sleep(SAMPLE_MS)) {
+      const now = await read();
+      credit = Math.min(credit + now - before, PERIOD_SECONDS * cores);
+      before = now;
+      signal(credit < 0 ? 'SIGSTOP' : 'SIGCONT');
+    }
+    signal('SIGCONT');
+  };
+  await Promise.all([limit(), work().finally(() => done.abort())]);
+}
