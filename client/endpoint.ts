@@ -28,9 +28,11 @@ export interface StreamOptions {
 export type RequestMetadata = Readonly<Record<string, string>>;
 
 /** These reasons are clear. The probe finds out what is behind all others. */
-const CLEAR = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ENOENT|EACCES|UNREACH|ETIMEDOUT|proxy/i;
+const CLEAR = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ENOENT|EACCES|UNREACH|ETIMEDOUT|proxy|no response/i;
 /** Time limit for finding the reason of a failed connection, after the time for connecting is over. */
 const PROBE_MS_MAX = 1_000;
+/** A probe costs the server a TLS handshake, so all calls that fail within this time share one. */
+const PROBE_INTERVAL_MS = 10_000;
 /** Servers reject more frequent pings. */
 const KEEPALIVE_MS_MIN = 10_000;
 
@@ -66,6 +68,7 @@ export class Endpoint {
   readonly #token: () => string | undefined;
   readonly #address: Address;
   readonly #tls: TlsOptions;
+  #probe: { readonly reason: string; readonly untilMs: number; readonly result: Promise<string> } | undefined;
 
   constructor(
     name: string,
@@ -104,9 +107,14 @@ export class Endpoint {
 
   /** Returns the reason why there is no connection, as a sentence, by `deadline` (epoch, ms) or shortly after. */
   async reason(deadline: number): Promise<string> {
-    const { reason } = this.#channel;
+    // Without a reason, the attempt is still pending, and a probe would only add to the load of a slow server.
+    const reason = this.#channel.reason || 'no response';
     if (CLEAR.test(reason)) return reason;
-    return whyNotConnected(this.#address, this.#tls, Math.min(deadline, Date.now() + PROBE_MS_MAX));
+    if (this.#probe?.reason !== reason || performance.now() >= this.#probe.untilMs) {
+      const result = whyNotConnected(this.#address, this.#tls, Math.min(deadline, Date.now() + PROBE_MS_MAX));
+      this.#probe = { reason, untilMs: performance.now() + PROBE_INTERVAL_MS, result };
+    }
+    return this.#probe.result;
   }
 
   /** Makes one call without repeating it. Rejects with a RosterError. */

@@ -1,6 +1,5 @@
 /** A process that runs a part of the fleet's hosts, and takes commands from `shards.ts`. */
 import { readFileSync } from 'node:fs';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { AGENT_ENDPOINTS, certificateFiles } from './cluster.ts';
@@ -9,7 +8,8 @@ import { PASSWORD, type Plan, userOf } from './plan.ts';
 
 const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: Plan; indexes: number[] };
 const files = certificateFiles(plan, 'agent');
-const [ca, cert, key] = [readFileSync(files.ca), readFileSync(files.cert), readFileSync(files.key)];
+const identity = plan.auth === 'certificate' && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
+const tls = { ca: readFileSync(files.ca), ...identity };
 const hosts = new Map<number, Host>();
 const warnings = new Map<string, number>();
 let awaited: { readonly weight: number; readonly hosts: Set<number>; resolve(atMs: number): void } | undefined;
@@ -21,12 +21,9 @@ function warn({ reason = '' }: { reason?: string }, message: string): void {
 }
 
 async function start(index: number): Promise<Host> {
-  const credentials =
-    plan.auth === 'certificate'
-      ? { tls: { ca, cert, key } }
-      : { tls: { ca }, user: userOf(plan, index), password: PASSWORD };
+  const credentials = !identity && { user: userOf(plan, index), password: PASSWORD };
   const host = await startHost(plan, index, {
-    connection: { endpoints: AGENT_ENDPOINTS, ...credentials },
+    connection: { endpoints: AGENT_ENDPOINTS, tls, ...credentials },
     log: { ...silentLogger, warn, error: warn },
     onWeight(weight) {
       if (weight === awaited?.weight && awaited.hosts.delete(index) && awaited.hosts.size === 0)
@@ -39,10 +36,7 @@ async function start(index: number): Promise<Host> {
 
 const commands = {
   async start(): Promise<void> {
-    for (const index of indexes) {
-      await start(index);
-      await nextTurn();
-    }
+    await Promise.all(indexes.map(start));
   },
   async restart(concurrency: number): Promise<void> {
     const queue = [...indexes];

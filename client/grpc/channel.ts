@@ -47,7 +47,7 @@ export class Channel {
   #pauseMs = PAUSE_MS_MIN;
   /** No attempt before this time, on the clock of `performance.now()`. */
   #nextAttemptMs = 0;
-  /** Why the last attempt to connect failed; empty if none has. */
+  /** Why the last attempt to connect failed; empty if it has succeeded, or none has ended yet. */
   reason = '';
 
   constructor(options: ChannelOptions) {
@@ -74,7 +74,7 @@ export class Channel {
         forget();
         resolve(connected);
       };
-      const timer = setTimeout(() => settle(false), deadline - Date.now());
+      const timer = setTimeout(() => settle(false), Math.max(deadline - Date.now(), 0));
       const forget = onAbort(signal, () => settle(false));
       void attempt.then(settle);
     });
@@ -163,6 +163,7 @@ export class Channel {
         return false;
       }
       this.#connection = connection;
+      this.reason = '';
       this.#pauseMs = PAUSE_MS_MIN;
       connection.onLost = () => {
         if (this.#connection === connection) this.#connection = undefined;

@@ -17,6 +17,7 @@ import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.
 const READ_TIMEOUT_MS = 2_000;
 const READ_TIMEOUT_MS_MAX = 10_000;
 const PROBE_TIMEOUT_MS = 1_500;
+const SLOW_READ_FACTOR = 3;
 /** Lets the other watches of a reopened stream resume before the first heartbeat. */
 const RESUME_DELAY_MS = 100;
 /** For a watch that was lagging. */
@@ -149,6 +150,7 @@ export class Heartbeat {
     const host = this.#host;
     const reported = host.revision;
     const timeoutMs = Math.min(READ_TIMEOUT_MS * Math.max(this.#failures, 1), READ_TIMEOUT_MS_MAX);
+    const startMs = performance.now();
     let revision: number;
     try {
       revision = await host.readRevision(key, { timeoutMs, signal: this.#signal });
@@ -160,7 +162,10 @@ export class Heartbeat {
     // A proxy keeps the stream open while the store behind it is replaced.
     if (revision < reported) return this.#restart(`the store revision decreased from ${reported} to ${revision}`);
     const needsProbe = host.revision < revision || host.isAwaitingAnswer;
-    if (needsProbe && !(await this.#isResponsive(key))) return this.#restart('the watch stream is not responding');
+    // Replacing the stream of a slow member would make it slower.
+    const patienceMs = PROBE_TIMEOUT_MS + SLOW_READ_FACTOR * (atMs - startMs);
+    if (needsProbe && !(await this.#isResponsive(key, patienceMs)))
+      return this.#restart('the watch stream is not responding');
     if (host.revision > 0 && host.revision < this.#sample.revision) {
       return this.#restart(`the member serving the watch is stuck at revision ${host.revision}`);
     }
@@ -169,9 +174,9 @@ export class Heartbeat {
   }
 
   /** Any response counts, because the answer to the probe may be queued behind many events. */
-  async #isResponsive(key: ByteString): Promise<boolean> {
+  async #isResponsive(key: ByteString, timeoutMs: number): Promise<boolean> {
     const before = this.#host.responses;
-    await within(this.#signal, (until) => Promise.race([this.#host.probe(key, until), sleep(PROBE_TIMEOUT_MS, until)]));
+    await within(this.#signal, (until) => Promise.race([this.#host.probe(key, until), sleep(timeoutMs, until)]));
     // After a stall of this process, timers run before the sockets are read.
     await nextTurn();
     return this.#host.responses > before;
