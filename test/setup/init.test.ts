@@ -30,8 +30,19 @@ describe('roster init with a subcommand', () => {
     expect([access.rootPassword?.length, warnings, statSync(file).mode & 0o77]).toEqual([32, [], 0]);
     const first = read();
     await init('member --tls @a');
-    await expect(init('member --name a --address 10.0.0.1')).rejects.toThrow(/--force.*ETCD_CERT_FILE/s);
+    await expect(init('member --tls @a --name b')).rejects.toThrow(/--force.*ETCD_NAME/s);
     expect(read()).toBe(first);
+  });
+
+  it.each([
+    ['member --name a', '@a'],
+    ['agent --endpoints h', '@root'],
+  ])('"%s --force" does not remove TLS', async (line, bundle) => {
+    const { init, read } = await prepare();
+    await init(`${line} --tls ${bundle}`);
+    const before = read();
+    await expect(init(`${line} --force`)).rejects.toThrow('uses TLS; set --tls');
+    expect(read()).toBe(before);
   });
 
   it('neither compacts nor claims to protect existing data', async () => {

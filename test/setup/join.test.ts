@@ -131,6 +131,16 @@ describe('roster join', () => {
     expect(existsSync(host.file)).toBe(false);
   });
 
+  it('reports a lost quorum only if a member confirms it', async () => {
+    const { members, endpoint } = await createCluster(2);
+    const host = await createHost('new');
+    const join = () => host.join(endpoint, '--timeout=0s').catch(String);
+    await members[1]!.kill();
+    await expect.poll(join, SOON).toMatch(/no quorum.*recovery\.md\.$/s);
+    await members[0]!.kill();
+    expect(await join()).toContain('Repeat the command');
+  });
+
   it('requires root and a trusted peer certificate', async () => {
     const [{ tls, path }, foreign] = [await createPki('127.0.0.1'), await createPki('127.0.0.1')];
     for (const line of ['member b=127.0.0.1', 'client guest']) await tls(line);
@@ -153,6 +163,23 @@ describe('roster join', () => {
     await member.says('promoted to voter');
     expect(member.errors).not.toMatch(/authentication is disabled/i);
   });
+});
+
+it('roster init accepts new addresses for existing data, but not other members', async () => {
+  const host = await createHost('a');
+  const init = (...args: string[]) => host.init('--force', ...args);
+  const grown = '--members=a=127.0.0.1,b=127.0.0.2';
+  await init();
+  const member = host.start();
+  await member.says('serving clients');
+  await expect(init(grown)).rejects.toThrow(/in use.*move its data aside/s);
+  await init('--members=a=127.0.0.3');
+  await member.end('SIGTERM');
+  rmSync(host.file);
+  for (const flag of [grown, '--name=b']) await expect(init(flag)).rejects.toThrow(/member "a".*move its data aside/s);
+  expect(existsSync(host.file)).toBe(false);
+  await init('--members=a=127.0.0.1');
+  await host.start().says('serving clients');
 });
 
 it('a founder that was removed and added again joins with unchanged settings', async () => {

@@ -83,6 +83,8 @@ describe('roster tls', () => {
     ['member b', 'expected NAME=ADDRESS'],
     ['member b=10.0.0.2,c=10.0.0.3', 'as in a=10.0.0.1 b=10.0.0.2'],
     ['member b=10.0.0.256', 'expected NAME=ADDRESS'],
+    ['member b=0.0.0.0', 'is a wildcard'],
+    ['member b=10.0.0.2,0::0', 'is a wildcard'],
     ['renew a b', 'no certificate for b'],
     ['rotate', 'start or finish'],
   ])('rejects "%s" and changes nothing', async (line, reason) => {

@@ -24,6 +24,7 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   if (tls !== undefined) checkBundle(values.tls, 'client');
   const service = SERVICES[role];
   const file = new SettingsFile(resolve(values.output || service.settings));
+  if (tls === undefined) file.refuseTlsRemoval();
   const wasConfigured = Object.keys(file.variables).some((name) => /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE)$/.test(name));
   file.set(
     {

@@ -1,9 +1,11 @@
 /** `roster init member`: configures the packaged unit as a member of a new cluster. */
 import { randomBytes } from 'node:crypto';
 import { parseFlags } from '../../../lib/flags/table.ts';
-import { membersOf } from '../setup/addresses.ts';
+import { membersOf, parseMembers } from '../setup/addresses.ts';
 import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
 import { SERVICES } from '../setup/services.ts';
+import { SettingsFile } from '../setup/settings-file.ts';
+import { checkExistingData } from './existing-data.ts';
 
 const EXISTING_DATA = `
 The data directory already belongs to a cluster. These settings change neither
@@ -15,8 +17,13 @@ export async function initMember(args: readonly string[]): Promise<string> {
   const { name, address } = identify(values);
   const setup = new MemberSetup(values, name, membersOf(name, values, address));
   const { file } = setup;
-  const isNew = setup.readIdentity() === undefined;
+  const identity = setup.readIdentity();
+  const isNew = identity === undefined;
   setup.setFounders(values);
+  if (!isNew) {
+    const wanted = { self: name, members: [...parseMembers(values.members).keys()] };
+    await checkExistingData(setup.flags['data-dir'], identity.memberId, wanted, new SettingsFile(file.path).variables);
+  }
   // This enables authentication before the first client connects. Root logs in by certificate, so the members need not
   // agree on a password, and none has to be distributed.
   if (values.tls !== '' && file.variables.ETCD_ROOT_PASSWORD_FILE === undefined && isNew) {

@@ -54,17 +54,17 @@ export async function runJoin(
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return report(HELP);
   const { operands, flagArgs } = splitOperands(flags, args);
   const { values } = parseFlags(flags, flagArgs, {});
-  const endpoints = operands.flatMap(splitEndpoints);
-  if (endpoints.length === 0) throw new UsageError('roster join requires the address of a running member');
+  const addresses = operands.flatMap(splitEndpoints);
+  if (addresses.length === 0) throw new UsageError('roster join requires the address of a running member');
   const founders = parseMembers(values.members);
   if (founders.size > 0 && (values.output === '' || values.replace !== '')) {
     throw new UsageError('--members requires --output, and cannot be combined with --replace');
   }
   const { name, address } = identify(values);
   const setup = new MemberSetup(values, name, founders.has(name) ? founders : new Map([[name, checkAddress(address)]]));
-  const client = connect(endpoints, values, environment);
+  const { client, endpoints } = connect(addresses, values, environment);
   try {
-    const join = new Join({ client, setup, replace: values.replace, timeoutMs: values.timeout, report });
+    const join = new Join({ client, endpoints, setup, replace: values.replace, timeoutMs: values.timeout, report });
     await (founders.size > 0 ? join.runAtStartup(founders.has(name)) : join.run());
   } catch (error) {
     if (!(error instanceof RosterError) || (error.code !== 'UserEmpty' && error.code !== 'PermissionDenied'))
@@ -76,7 +76,11 @@ export async function runJoin(
   }
 }
 
-function connect(addresses: readonly string[], values: FlagValues<typeof flags>, environment: Environment): Client {
+function connect(
+  addresses: readonly string[],
+  values: FlagValues<typeof flags>,
+  environment: Environment,
+): { client: Client; endpoints: string[] } {
   const given = {
     endpoints: addresses,
     cacert: values.cacert || (values.tls === '' ? undefined : bundleFiles(values.tls).ca),
@@ -92,5 +96,8 @@ function connect(addresses: readonly string[], values: FlagValues<typeof flags>,
   }
   const tls = loadTls(settings);
   const endpoints = addresses.map((address) => endpointUrl(address, tls !== undefined));
-  return new Client({ endpoints, ...(tls && { tls }), ...loadCredentials(chooseLogin(settings)) });
+  return {
+    client: new Client({ endpoints, ...(tls && { tls }), ...loadCredentials(chooseLogin(settings)) }),
+    endpoints,
+  };
 }

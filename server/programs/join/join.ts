@@ -8,11 +8,14 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { MemberSetup } from '../setup/member-setup.ts';
-import { SERVICES, systemctl } from '../setup/services.ts';
+import { checkDataDir, SERVICES, systemctl } from '../setup/services.ts';
 import { type Cluster, labelOf, planJoin } from './plan.ts';
-import { checkPeerAccess, checkRemoval } from './preflight.ts';
+import { checkPeerAccess, checkRemoval, lacksQuorum } from './preflight.ts';
 
 const RETRY_MS = 500;
+const NO_QUORUM = `no quorum
+None of the responding members has a leader. Restart or reconnect the others.
+If a majority is lost, see "Recover from quorum loss" in docs/recovery.md.`;
 /** Records --replace before the removal. */
 const REPLACED = 'ROSTER_REPLACED_MEMBER';
 /** Caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
@@ -26,6 +29,7 @@ const TRANSIENT: ReadonlySet<RosterError['code']> = new Set([
 
 export interface JoinOptions {
   readonly client: Client;
+  readonly endpoints: readonly string[];
   readonly setup: MemberSetup;
   readonly replace: string;
   readonly timeoutMs: number;
@@ -49,6 +53,7 @@ export class Join {
 
   async run(): Promise<void> {
     const { setup, report } = this.#options;
+    if (setup.isPackaged) checkDataDir(setup.flags['data-dir']);
     const id = await this.#retry('the cluster', () => this.#enroll());
     if (!setup.isPackaged) {
       report(`The member is promoted after it catches up. To start it:\n  roster serve --env-file ${setup.file.path}`);
@@ -58,7 +63,8 @@ export class Join {
     // A member with data may already vote, so it is never restarted.
     systemctl('--no-block', setup.readIdentity() === undefined ? 'restart' : 'start', unit);
     report(`waiting for ${this.#name} to catch up; for progress, run journalctl -u ${unit}`);
-    await this.#retry(this.#name, () => this.#confirmVoter(id), { quiet: true });
+    const advice = `Run journalctl -u ${unit} to find the cause, then repeat the command.`;
+    await this.#retry(this.#name, () => this.#confirmVoter(id), { quiet: true, advice });
     report(`${this.#name} is a voting member`);
   }
 
@@ -139,18 +145,25 @@ export class Join {
     return { id: header?.cluster_id ?? 0n, members };
   }
 
-  async #retry<T>(subject: string, attempt: () => Promise<T>, { quiet = false } = {}): Promise<T> {
+  async #retry<T>(
+    subject: string,
+    attempt: () => Promise<T>,
+    { quiet = false, advice = 'Repeat the command to resume.' } = {},
+  ): Promise<T> {
     for (let reported = ''; ; await sleep(RETRY_MS)) {
       try {
         return await attempt();
       } catch (error) {
         if (!isTransient(error)) throw error;
-        const reason = `waiting for ${subject}: ${explain(error)}`;
-        if (performance.now() >= this.#deadlineMs) {
-          const text = `timed out ${reason}\nRepeat the command to resume.`;
+        const isLate = performance.now() >= this.#deadlineMs;
+        if (quiet && !isLate) continue;
+        const isLeaderless = await lacksQuorum(this.#options.client, this.#options.endpoints);
+        const reason = `waiting for ${subject}: ${isLeaderless ? NO_QUORUM : explain(error)}`;
+        if (isLate) {
+          const text = `timed out ${reason}${isLeaderless ? '' : `\n${advice}`}`;
           throw otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause: error });
         }
-        if (!quiet && reason !== reported) this.#options.report(reason);
+        if (reason !== reported) this.#options.report(reason);
         reported = reason;
       }
     }

@@ -35,6 +35,13 @@ export async function checkRemoval(client: Client, member: Member, remaining: re
   }
 }
 
+/** True only if at least one endpoint responds, and none of those has a leader. */
+export async function lacksQuorum(client: Client, endpoints: readonly string[]): Promise<boolean> {
+  const results = await Promise.allSettled(endpoints.map((url) => client.status(url, { timeoutMs: TIMEOUT_MS })));
+  const responses = results.filter((result) => result.status === 'fulfilled');
+  return responses.length > 0 && responses.every(({ value }) => value.leader === 0n);
+}
+
 async function responds(client: Client, { ID, clientURLs }: Member): Promise<boolean> {
   const results = await Promise.allSettled(clientURLs.map((url) => client.status(url, { timeoutMs: TIMEOUT_MS })));
   return results.some((result) => result.status === 'fulfilled' && result.value.header?.member_id === ID);

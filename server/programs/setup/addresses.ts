@@ -101,6 +101,11 @@ function listenHosts(address: string, forClients: boolean): string[] {
   return forClients ? [address, '127.0.0.1'] : [address];
 }
 
+/** `host` must satisfy {@link isHost}. */
+export function isWildcard(host: string): boolean {
+  return ['0.0.0.0', '[::]'].includes(new URL(url('http', host, CLIENT_PORT)).hostname);
+}
+
 export function isLoopback(address: string): boolean {
   return address === 'localhost' || address === '::1' || (isIP(address) === 4 && address.startsWith('127.'));
 }

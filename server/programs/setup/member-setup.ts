@@ -50,6 +50,7 @@ export class MemberSetup {
     this.isPackaged = values.output === '';
     if (this.isPackaged) checkMemberUnit();
     this.file = new SettingsFile(resolve(values.output || SERVICES.member.settings));
+    if (tls === '') this.file.refuseTlsRemoval();
     const dataDir = resolve(values['data-dir'] || this.file.variables.ETCD_DATA_DIR || DATA_DIR);
     this.#plan = { name, members, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
     this.#tls = tls;

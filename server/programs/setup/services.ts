@@ -1,10 +1,12 @@
 /** The systemd services in packaging/systemd. */
 import { spawnSync } from 'node:child_process';
 import { chownSync, existsSync, realpathSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { FlagTable } from '../../../lib/flags/table.ts';
 import { flag, literal } from '../../../lib/flags/values.ts';
+import { DATA_DIR } from './addresses.ts';
 import { fileError, readParsed, setupError } from './files.ts';
+import { SettingsFile } from './settings-file.ts';
 
 export interface Service {
   readonly unit: string;
@@ -34,14 +36,13 @@ const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
 /** Makes the service user the owner of `files`. Throws a RosterError if the service still could not read them. */
 export function grantFiles({ unit, user }: Service, files: readonly string[]): void {
-  const id = spawnSync('id', ['-u', user], { encoding: 'utf8' });
-  if (id.status !== 0) throw setupError(`user ${user} does not exist; install the package, or set --output`);
-  const uid = Number(id.stdout);
+  const uid = uidOf(user);
   for (const path of files.flatMap((file) => [file, realpathSync(file)])) {
     if (HIDDEN.test(path)) throw setupError(`${unit} cannot read ${dirname(path)}; move the files under /etc/roster`);
     if (uid !== 0) checkSearchable(dirname(path), user, uid);
   }
   if (uid === 0) return;
+  checkUnshared(user, files, Object.values(SERVICES));
   for (const file of files) {
     try {
       chownSync(file, uid, -1);
@@ -49,6 +50,62 @@ export function grantFiles({ unit, user }: Service, files: readonly string[]): v
       throw fileError('change the owner of', file, error);
     }
   }
+}
+
+/** Throws a RosterError if giving `files` to `user` would lock out one of `services`. */
+export function checkUnshared(user: string, files: readonly string[], services: readonly Service[]): void {
+  const restricted = files.filter((file) => (statSync(file).mode & 0o004) === 0).map((file) => realpathSync(file));
+  for (const other of services) {
+    if (other.user === user || other.user === 'root') continue;
+    const values = Object.values(new SettingsFile(other.settings).variables);
+    const shared = values.find((value = '') => existsSync(value) && restricted.includes(realpathSync(value)));
+    if (shared === undefined) continue;
+    throw setupError(
+      `${other.unit} would lose access to ${shared}\nGive each service its own directory from roster tls.`,
+    );
+  }
+}
+
+/** Throws a RosterError unless the member's unit, including its drop-ins, can write to `directory`. */
+export function checkDataDir(directory: string, property = memberUnitProperty): void {
+  // systemd creates this one and sets its owner.
+  if (directory === DATA_DIR) return;
+  const { unit } = SERVICES.member;
+  const user = property('User') || 'root';
+  const uid = uidOf(user);
+  const stats = existsSync(directory) ? statSync(directory) : undefined;
+  if (!stats?.isDirectory() || stats.uid !== uid || (stats.mode & 0o700) !== 0o700) {
+    throw setupError(
+      `${directory} must be a writable directory owned by ${user}; run:\n  install -d -o ${user} -m 700 ${directory}`,
+    );
+  }
+  const path = realpathSync(directory);
+  const list = (name: string) => property(name).split(' ').filter(Boolean);
+  const writable = [
+    ...list('ReadWritePaths').map((entry) => entry.replace(/^[-+]+/, '')),
+    ...list('StateDirectory').map((name) => join('/var/lib', name)),
+  ];
+  const contains = (parent: string) => existsSync(parent) && `${path}/`.startsWith(join(realpathSync(parent), '/'));
+  if (property('ProtectSystem') === 'strict' && !writable.some(contains)) {
+    throw setupError(
+      `${path} is read-only for the service; run systemctl edit ${unit} and add:\n  [Service]\n  ReadWritePaths=${path}`,
+    );
+  }
+  const sandbox = /^(?:\/var)?\/tmp\//.test(path) ? 'PrivateTmp' : 'ProtectHome';
+  if (HIDDEN.test(path) && property(sandbox) !== 'no') {
+    throw setupError(`${sandbox}= hides ${path} from the service; choose another --data-dir`);
+  }
+  checkSearchable(dirname(path), user, uid);
+}
+
+function memberUnitProperty(name: string): string {
+  return systemctl('show', '--value', '--property', name, SERVICES.member.unit);
+}
+
+function uidOf(user: string): number {
+  const { status, stdout } = spawnSync('id', ['-u', user], { encoding: 'utf8' });
+  if (status !== 0) throw setupError(`user ${user} does not exist; install the package, or set --output`);
+  return Number(stdout);
 }
 
 function checkSearchable(directory: string, user: string, uid: number): void {
@@ -69,7 +126,8 @@ export function checkMemberUnit(): void {
   );
 }
 
-export function systemctl(...args: string[]): void {
-  const { status, stderr, error } = spawnSync('systemctl', args, { encoding: 'utf8' });
+export function systemctl(...args: string[]): string {
+  const { status, stdout, stderr, error } = spawnSync('systemctl', args, { encoding: 'utf8' });
   if (status !== 0) throw setupError(`systemctl ${args.join(' ')} failed: ${error?.message ?? stderr.trim()}`, error);
+  return stdout.trim();
 }

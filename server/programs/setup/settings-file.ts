@@ -4,6 +4,9 @@ import type { Environment } from '../../../lib/flags/environment.ts';
 import { parseEnvironmentFile, updateEnvironmentFile } from '../../config/environment-file.ts';
 import { readParsed, setupError, writePrivate } from './files.ts';
 
+const TLS_FILE =
+  /^(?:ETCD_(?:PEER_)?(?:CERT|KEY|TRUSTED_CA)_FILE|ETCDCTL_(?:CACERT|CERT|KEY)|CONFD_CLIENT_(?:CA_KEYS|CERT|KEY))$/;
+
 export class SettingsFile {
   readonly path: string;
   #content: string;
@@ -28,6 +31,14 @@ export class SettingsFile {
       throw setupError(`${this.path} has conflicting settings; use --force to replace:${conflicts.join('')}`);
     }
     this.#content = updateEnvironmentFile(this.#content, this.path, Object.fromEntries(changed));
+  }
+
+  /** For a command without --tls: not even --force may turn TLS off. */
+  refuseTlsRemoval(): void {
+    const { variables } = this;
+    const names = Object.keys(variables).filter((name) => TLS_FILE.test(name) && variables[name] !== undefined);
+    if (names.length === 0) return;
+    throw setupError(`${this.path} uses TLS; set --tls, or first remove:\n  ${names.join('\n  ')}`);
   }
 
   setDefault(name: string, value: string): void {

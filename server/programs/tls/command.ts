@@ -3,7 +3,7 @@ import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
 import { literal, whole } from '../../../lib/flags/values.ts';
-import { isHost } from '../setup/addresses.ts';
+import { isHost, isWildcard } from '../setup/addresses.ts';
 import { type Holder, readCertificate } from '../setup/bundle.ts';
 import { setupError } from '../setup/files.ts';
 import { Pki } from './pki.ts';
@@ -81,6 +81,9 @@ function parseHolders(kind: Holder['kind'], words: readonly string[]): Holder[] 
 function parseMember(word: string): Holder {
   const [, name = '', addresses = ''] = /^([^=]+)=(.*)$/.exec(word) ?? [];
   const hosts = addresses.split(',');
+  const wildcard = hosts.filter(isHost).find(isWildcard);
+  if (wildcard !== undefined)
+    throw new UsageError(`${wildcard} is a wildcard; use an address that other hosts can reach`);
   if (hosts.every(isHost)) return { kind: 'member', name, hosts };
   throw new UsageError(`invalid member ${JSON.stringify(word)}: expected NAME=ADDRESS, as in a=10.0.0.1 b=10.0.0.2`);
 }

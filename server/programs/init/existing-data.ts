@@ -1,0 +1,72 @@
+/** A member with data ignores ETCD_INITIAL_CLUSTER, so settings for another cluster would silently have no effect. */
+import { Membership } from '../../../core/membership/membership.ts';
+import type { Member } from '../../../core/wire/messages.ts';
+import type { Environment } from '../../../lib/flags/environment.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import { calledBack } from '../../storage/disk/called-back.ts';
+import { openDataDir } from '../../storage/disk/data-dir.ts';
+import { setupError } from '../setup/files.ts';
+
+/** Only names are compared, because addresses may change. */
+interface Names {
+  readonly self: string;
+  /** Empty if unspecified. A member that has never started is named ''. */
+  readonly members: readonly string[];
+}
+
+/** Rejects with a RosterError unless the data in `dataDir` fits `wanted`. `saved` contains the settings before the change. */
+export async function checkExistingData(dataDir: string, id: bigint, wanted: Names, saved: Environment): Promise<void> {
+  const refusal = (problem: string, advice: string) =>
+    setupError(`${problem}
+To keep the data, ${advice}.
+To create a new cluster, stop the member and move its data aside:
+  mkdir -m 700 ${dataDir}.old && mv ${dataDir}/* ${dataDir}.old`);
+  let members: readonly Member[];
+  try {
+    members = await readMembers(dataDir);
+  } catch (error) {
+    // A running member locks its data, but can be reconfigured with the names that it already has.
+    if (matches(configuredNames(saved), wanted)) return;
+    throw refusal(
+      `cannot check the existing membership: ${messageOf(error)}`,
+      'stop the member and repeat the command',
+    );
+  }
+  const self = members.find(({ ID }) => ID === id)?.name;
+  const names = members.map(({ name }) => name).sort();
+  if (self === undefined || matches({ self, members: names }, wanted)) return;
+  throw refusal(
+    `${dataDir} belongs to member "${self}" of another cluster (members: ${names.filter(Boolean).join(', ')})`,
+    'use these names, and add members with roster join',
+  );
+}
+
+function matches(actual: Names, { self, members }: Names): boolean {
+  if (actual.self !== '' && actual.self !== self) return false;
+  if (members.length === 0) return true;
+  return (
+    actual.members.length === members.length && actual.members.every((name) => name === '' || members.includes(name))
+  );
+}
+
+function configuredNames({ ETCD_NAME: self = 'default', ETCD_INITIAL_CLUSTER: cluster = self }: Environment): Names {
+  return { self, members: [...new Set(cluster.split(',').map((entry) => entry.split('=')[0]!))] };
+}
+
+async function readMembers(path: string): Promise<readonly Member[]> {
+  // The other uses of roster init do not need the native addon.
+  const { LmdbBackend } = await import('../../storage/disk/lmdb-backend.ts');
+  const dataDir = await openDataDir(path);
+  try {
+    const backend = new LmdbBackend({ directory: dataDir.dbPath });
+    try {
+      const membership = new Membership(backend);
+      membership.restore();
+      return membership.members;
+    } finally {
+      await calledBack((done) => backend.close(done));
+    }
+  } finally {
+    dataDir.close();
+  }
+}
