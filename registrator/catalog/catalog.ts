@@ -38,7 +38,12 @@ const SAVED_DELAY_MS = 500;
 export interface CatalogOptions {
   readonly hold?: HoldOptions;
   /** Follow one service, and report to a tracker that the caller closes. */
-  readonly only?: { readonly service: string; readonly tracker: FreshnessTracker };
+  readonly only?: {
+    readonly service: string;
+    readonly tracker: FreshnessTracker;
+    /** Called whenever the store denies the service, which is then unknown instead of stale. */
+    readonly onDenied: (prefix: string) => void;
+  };
 }
 
 export const findRequiredRoot = (roots: readonly CatalogRoot[]): string =>
@@ -47,6 +52,9 @@ export const findRequiredRoot = (roots: readonly CatalogRoot[]): string =>
 export class Catalog implements ServiceLookup {
   readonly #client: CatalogStore;
   readonly #service: string | undefined;
+  readonly #onDenied: ((prefix: string) => void) | undefined;
+  /** The required roots that the store denies. */
+  readonly #denied = new Set<string>();
   readonly root: string;
   readonly #roots: readonly CatalogRoot[];
   readonly #log: Logger;
@@ -80,6 +88,7 @@ export class Catalog implements ServiceLookup {
     this.#roots = typeof roots === 'string' ? [{ root: roots }] : roots;
     this.root = findRequiredRoot(this.#roots);
     this.#service = only?.service;
+    this.#onDenied = only?.onDenied;
     this.#log = log;
     this.tracker = only?.tracker ?? trackFreshness('catalog', log);
     this.#reader = new CatalogReader(hold, {
@@ -105,6 +114,10 @@ export class Catalog implements ServiceLookup {
     return this.#service !== undefined;
   }
 
+  get isDenied(): boolean {
+    return this.#denied.size > 0;
+  }
+
   get isEmpty(): boolean {
     return this.#reader.state.lists(this.#service).length === 0;
   }
@@ -114,7 +127,7 @@ export class Catalog implements ServiceLookup {
   }
 
   knows(): boolean {
-    return this.#revision > 0;
+    return this.#revision > 0 && !this.isDenied;
   }
 
   subscribe(name: string, listener: () => void): () => void {
@@ -217,7 +230,7 @@ export class Catalog implements ServiceLookup {
 
   async #serveSaved(revision: number): Promise<void> {
     await this.after(0, SAVED_DELAY_MS, this.#stop.signal);
-    if (this.#revision > 0 || this.#stop.signal.aborted) return;
+    if (this.#revision > 0 || this.isDenied || this.#stop.signal.aborted) return;
     this.#log.warn(
       { confirmedAt: this.tracker.freshness.confirmedAt },
       'serving the saved catalog until the store responds',
@@ -229,17 +242,24 @@ export class Catalog implements ServiceLookup {
     const prefix = this.#service === undefined ? root : `${root}${this.#service}/`;
     const range = prefixRange(prefix);
     const onDenied = (): number => {
-      this.#reader.deleteAll(root);
-      this.#noteRevision(root, 0);
+      if (isImplicit) {
+        this.#reader.deleteAll(root);
+        this.#noteRevision(root, 0);
+      } else {
+        this.#denied.add(root);
+        this.#onDenied?.(prefix);
+      }
       return DENIED_RETRY_MS;
     };
     const options: TailOptions = {
       signal: this.#stop.signal,
       tracker: this.tracker,
       source: range,
-      ...(isImplicit && { onDenied }),
+      ...((isImplicit || this.isPartial) && { onDenied }),
     };
     for await (const update of mirror(this.#client, range, options)) {
+      // Subscribers must learn that the service is known, even if it has not changed.
+      if (this.#denied.delete(root)) this.#isListed = false;
       if (update.kind !== 'progress') this.#reader.apply(root, prefix, update, this.#skipped);
       const known = update.kind === 'progress' ? (this.#revisions.get(root) ?? 0) : 0;
       this.#noteRevision(root, Math.max(update.revision, known));

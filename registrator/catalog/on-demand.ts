@@ -1,9 +1,9 @@
 /** Follows only the services that clients ask for, each in a {@link Catalog} of its own. */
 import { createHash } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
-import { catalogFile } from '../../client/holds/catalog-storage.ts';
+import { catalogFile, loadCatalog } from '../../client/holds/catalog-storage.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
@@ -23,6 +23,8 @@ export const UNUSED_EMPTY_MS_MAX = 60_000;
 /** Stays below the timeout of DNS clients, together with the wait for the first probes. */
 const FIRST_LIST_MS = 1_000;
 const SWEEP_INTERVAL_MS = 10_000;
+/** Limit on the warnings about denied names in one sweep interval. */
+export const DENIAL_WARNINGS_MAX = 5;
 
 export interface OnDemandOptions {
   readonly hold?: Omit<HoldOptions, 'storage'>;
@@ -50,6 +52,8 @@ export class OnDemandCatalog implements ServiceLookup {
   readonly #subscribers = new SetIndex<() => void>();
   readonly #closing = new Set<Promise<void>>();
   readonly #timer = setInterval(() => this.#sweep(), SWEEP_INTERVAL_MS).unref();
+  readonly #restoring: Promise<void> | undefined;
+  #denialWarnings = 0;
   #revision = 0;
   #waiting = 0;
   #isFull = false;
@@ -62,15 +66,16 @@ export class OnDemandCatalog implements ServiceLookup {
     this.#log = log;
     this.#options = options;
     this.#tracker = trackFreshness('services', log);
+    if (options.directory !== undefined) this.#restoring = this.#watchSaved(options.directory);
   }
 
   get revision(): number {
     return this.#revision;
   }
 
-  /** Undefined while no service is watched. */
+  /** Undefined while no permitted service is watched. */
   get freshness(): Freshness | undefined {
-    return this.#watched.size > 0 ? this.#tracker.freshness : undefined;
+    return [...this.#watched.values()].some(({ catalog }) => !catalog.isDenied) ? this.#tracker.freshness : undefined;
   }
 
   get holds(): HoldStatus[] {
@@ -103,14 +108,34 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 
   *at(hex: string): Iterable<Listed> {
-    for (const { catalog } of this.#watched.values()) yield* catalog.at(hex);
+    for (const { catalog } of this.#watched.values()) if (!catalog.isDenied) yield* catalog.at(hex);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     clearInterval(this.#timer);
     this.#tracker.close();
+    await this.#restoring;
     await Promise.all([...Array.from(this.#watched.values(), ({ catalog }) => catalog.close()), ...this.#closing]);
+  }
+
+  /** A saved service that is not watched would be outdated by the time an outage needs it. */
+  async #watchSaved(directory: string): Promise<void> {
+    for (const entry of await readdir(directory).catch(() => [])) {
+      if (this.#isClosed) return;
+      if (!entry.endsWith('.json')) continue;
+      const file = join(directory, entry);
+      const saved = await loadCatalog(catalogFile(file), this.#log);
+      for (const { name } of saved?.lists ?? []) this.#use(name);
+      // A file without instances does not name its service.
+      if (saved?.lists.length === 0) await rm(file).catch(() => {});
+    }
+  }
+
+  #warnDenied(service: string, prefix: string): void {
+    if (++this.#denialWarnings > DENIAL_WARNINGS_MAX) return;
+    const reason = `permission denied: the user needs read permission on ${prefix}`;
+    this.#log.warn({ service, reason }, 'cannot watch the requested service');
   }
 
   #use(name: string): Watched | undefined {
@@ -125,7 +150,7 @@ export class OnDemandCatalog implements ServiceLookup {
     const file = directory && join(directory, `${createHash('sha256').update(service).digest('hex')}.json`);
     const catalog = new Catalog(this.#client, this.#roots, this.#log, {
       hold: { ...hold, storage: file === undefined ? undefined : catalogFile(file) },
-      only: { service, tracker: this.#tracker },
+      only: { service, tracker: this.#tracker, onDenied: (prefix) => this.#warnDenied(service, prefix) },
     });
     catalog.subscribe(service, () => {
       this.#revision = Math.max(this.#revision, catalog.revision);
@@ -158,12 +183,14 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 
   #sweep(): void {
+    this.#denialWarnings = 0;
     // Also starts to watch those for which there was no room.
     for (const name of this.#subscribers.keys()) this.#use(name);
     // A service that is dropped during an outage could not be listed again.
     const limitMs = this.freshness?.state === 'current' ? UNUSED_MS_MAX : Number.POSITIVE_INFINITY;
     for (const [name, watched] of this.#watched) {
-      if (performance.now() - watched.usedMs < (watched.catalog.isEmpty ? UNUSED_EMPTY_MS_MAX : limitMs)) continue;
+      const { isEmpty, isDenied } = watched.catalog;
+      if (performance.now() - watched.usedMs < (isEmpty || isDenied ? UNUSED_EMPTY_MS_MAX : limitMs)) continue;
       this.#drop(name, watched);
       this.#isFull = false;
     }

@@ -7,6 +7,7 @@ import { Client } from '../../client/index.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../model/services/hold-marker.ts';
 import { Catalog } from '../../registrator/catalog/catalog.ts';
 import {
+  DENIAL_WARNINGS_MAX,
   OnDemandCatalog,
   type OnDemandOptions,
   UNUSED_EMPTY_MS_MAX,
@@ -17,6 +18,7 @@ import { Zone } from '../../registrator/dns/zone.ts';
 import { defaultLayouts } from '../../registrator/write/layouts.ts';
 import { Assignments } from '../../registrator/xds/assignments.ts';
 import { readMetric } from '../support/metrics.ts';
+import { startScopedStore } from './scoped-store.ts';
 import { type RunningStore, recordingLog, startRelay, startStore } from './store.ts';
 
 let store: RunningStore;
@@ -99,6 +101,39 @@ it('never denies a name that it has not looked up, and keeps the others through 
   expect(second.freshness?.state).toBe('stale');
   relay.mend();
   await expect.poll(() => ask(second, 'db')).toEqual(['10.0.0.1']);
+});
+
+it('watches the saved services before anyone asks for them', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-on-demand-'));
+  const relay = await startRelay(store.endpoint);
+  onTestFinished(() => relay.close().then(() => rm(directory, { recursive: true })));
+  await client.put('/services/web/a', '10.0.0.1:80');
+  const first = open({ directory });
+  await expect.poll(() => ask(first, 'web')).toEqual(['10.0.0.1']);
+  await first.close();
+  const second = open({ directory }, relay.endpoint);
+  await client.put('/services/web/a', '10.0.0.2:80');
+  await expect.poll(() => [...second.at('0a000002')]).toHaveLength(1);
+  relay.cut();
+  expect(await ask(second, 'web')).toEqual(['10.0.0.2']);
+});
+
+it('fails only the names that its user may not read', async () => {
+  const { root, connection } = await startScopedStore();
+  await root.put('/services/web/a', '10.0.0.1:80');
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const [own, log] = [new Client(connection), recordingLog()];
+  const catalog = new OnDemandCatalog(own, defaultLayouts(), log);
+  onTestFinished(() => catalog.close().then(() => own.close()));
+  const denials = () => log.reasons.filter((reason) => reason.includes('permission'));
+  expect(await ask(catalog, 'db')).toBe('SERVFAIL');
+  await expect.poll(denials).toEqual(['permission denied: the user needs read permission on /services/db/']);
+  await Promise.all(Array.from({ length: 2 * DENIAL_WARNINGS_MAX }, (_, at) => ask(catalog, `db${at}`)));
+  await expect.poll(() => catalog.freshness).toBeUndefined();
+  expect(denials()).toHaveLength(DENIAL_WARNINGS_MAX);
+  await expect.poll(() => ask(catalog, 'web')).toEqual(['10.0.0.1']);
+  expect(catalog.freshness?.state).toBe('current');
 });
 
 it('holds the expired instances of a watched service', async () => {
