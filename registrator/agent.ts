@@ -143,12 +143,14 @@ export interface AgentOptions {
 
 export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionErrors'> {
   /**
-   * Resolves when every source has reported and the store holds their services. Stays pending while a source or the
-   * store is unavailable.
+   * Resolves when every source has reported and the store holds their services, except for `writes.denials`. Stays
+   * pending while a source or the store is unavailable.
    */
   readonly ready: Promise<void>;
   /** Returns the services that should be registered now, by `<name>/<id>`. */
   services(): ReadonlyMap<string, Service>;
+  /** Like {@link services}, without those that the store denies. */
+  permittedServices(): ReadonlyMap<string, Service>;
   readonly node: LocalNode;
   readonly writes: WriteStatus;
   /** Records a heartbeat for checks with a `ttl`; `failure` is the reason if the service is not healthy. */
@@ -159,8 +161,11 @@ export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionError
   override(overrides: ReadonlyMap<string, Override>): void;
   /** From now on, an instance is registered only after `source` has read its override. */
   followOverrides(source: RemoteInput): void;
-  /** Resolves with true when the store holds the current services, or with false after `timeoutMs`. */
-  flush(timeoutMs: number): Promise<boolean>;
+  /**
+   * Resolves with true when the store holds the current services. Resolves with false after `timeoutMs`, or if the store
+   * denies the service with this name (default: any).
+   */
+  flush(timeoutMs: number, name?: string): Promise<boolean>;
   /**
    * Stops the agent and removes its services, unless the policy says otherwise. Aborting `hurry` ends a drain early.
    */
@@ -198,6 +203,12 @@ export async function startAgent(
   const registry = 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client);
   const gathered = gatherServices(options, log, () => onChange(), createUsableFinder(registry, layouts));
   const { state } = gathered;
+  const permittedServices = (): ReadonlyMap<string, Service> => {
+    const { denials } = reconciler.status;
+    return denials.size === 0
+      ? state.services()
+      : new Map([...state.services()].filter(([, { name }]) => !denials.has(name)));
+  };
   const reconciler = new Reconciler(
     {
       layouts,
@@ -217,7 +228,7 @@ export async function startAgent(
       remoteInput: () => overrideSource,
       complete: () => known && state.complete,
       onChange: options.onChange,
-      records: withRecords ? new Reports(options.hostname, () => state.services().values(), log) : undefined,
+      records: withRecords ? new Reports(options.hostname, () => permittedServices().values(), log) : undefined,
       markers: markerClient && {
         client: markerClient,
         writer: options.markerWriter ?? options.hostname,
@@ -249,6 +260,7 @@ export async function startAgent(
       return reconciler.written();
     }),
     services: () => state.services(),
+    permittedServices,
     node,
     reload: () => gathered.reload(),
     definitionErrors: () => gathered.definitionErrors(),
@@ -261,7 +273,7 @@ export async function startAgent(
     followOverrides(source) {
       overrideSource = source;
     },
-    flush: (timeoutMs) => reconciler.flush(timeoutMs),
+    flush: (timeoutMs, name) => reconciler.flush(timeoutMs, name),
     async close(policy = { kind: 'release' }, hurry) {
       gathering.abort();
       // Saved first, so that a process that is killed while it deregisters leaves no healthy state behind.

@@ -22,12 +22,13 @@ const STATUS = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
 export function serviceRoutes(agent: RunningAgent, registrations: Registrations): Hono {
   const app = new Hono();
   /** 202 means that the store does not have the change yet. The agent keeps trying. */
-  const settled = async (): Promise<200 | 202> => ((await agent.flush(STORE_WAIT_MS)) ? 200 : 202);
+  const settled = async (name: string): Promise<200 | 202> => ((await agent.flush(STORE_WAIT_MS, name)) ? 200 : 202);
 
   app.on(['POST', 'PUT'], '/services', async (context) => {
     const body = await readJson(context);
     const registered = await registrations.register('api', body, refuseTaken(agent, registrations));
-    const status = await settled();
+    const status = await settled(registered.service.name);
+    refuseDenied(agent, registered.service.name);
     return json(context, shown(agent, registered), status);
   });
   app.get('/services/:name/:id', (context) => {
@@ -45,7 +46,7 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     const registered = registrations.get(service)?.service;
     if (registered !== undefined && isFromFile(registered)) throw notRemovable(registered);
     await deregister(service, agent, registrations);
-    return context.text('ok\n', await settled());
+    return context.text('ok\n', await settled(name));
   });
   app.put('/services/:name/:id/:word{pass|warn|fail}', async (context, next) => {
     const { name, id, word } = context.req.param();
@@ -60,6 +61,12 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     return context.text('ok\n');
   });
   return app;
+}
+
+/** @throws Refusal if the store denies the service */
+export function refuseDenied(agent: RunningAgent, name: string): void {
+  const reason = agent.writes.denials.get(name);
+  if (reason !== undefined) throw new Refusal(403, `${reason}; the agent retries until you deregister the service`);
 }
 
 /** Refuses a service whose name and id belong to a service of another source. */

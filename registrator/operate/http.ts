@@ -43,7 +43,7 @@ export function endpoints(
     return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);
   });
   app.get('/ready', (context) => {
-    const { trouble } = agent.writes;
+    const trouble = agent.writes.trouble || [...agent.writes.denials.values()].join('\n');
     const { length: errors } = agent.definitionErrors();
     const warning = errors === 0 ? '' : `warning: invalid service definitions: ${errors}; see the agent's log\n`;
     if (ready && trouble === '') return context.text(`ready\n${warning}`);

@@ -31,7 +31,7 @@ export const OVERRIDE_RANGES_MAX = 100;
 /** Paths below the prefix, and whether each also stands for the paths that start with it. */
 type Scope = ReadonlyMap<string, boolean>;
 type Lists = readonly (RangeList & KeyRange)[];
-type OverriddenAgent = Pick<RunningAgent, 'services' | 'override' | 'followOverrides'>;
+type OverriddenAgent = Pick<RunningAgent, 'permittedServices' | 'override' | 'followOverrides'>;
 
 /** A key that does not exist, so that an agent without instances still notices an outage. */
 const IDLE_SCOPE: Scope = new Map([['', false]]);
@@ -100,6 +100,7 @@ export class OverrideWatch implements RemoteInput {
   #unwatched: Lists | undefined;
   /** What the latest read has covered, even if it was denied. */
   #scope = IDLE_SCOPE;
+  #isScopeDenied = false;
   #values: ReadonlyMap<string, string> = new Map();
   /** Reads do not overlap, so an older result never replaces a newer one. */
   #reading: Promise<unknown> = Promise.resolve();
@@ -121,7 +122,7 @@ export class OverrideWatch implements RemoteInput {
   }
 
   isComplete(): boolean {
-    return this.#isClosed || this.#covers(findScope(this.#agent.services()));
+    return this.#isClosed || this.#covers(findScope(this.#agent.permittedServices()));
   }
 
   async refresh(options: CallOptions): Promise<void> {
@@ -140,6 +141,8 @@ export class OverrideWatch implements RemoteInput {
   }
 
   #covers(scope: Scope): boolean {
+    // A part of a denied scope may be readable.
+    if (this.#isScopeDenied && scope.size > 0 && scope.size < this.#scope.size) return false;
     return [...scope].every(([path, isPrefix]) => this.#scope.get(path) === isPrefix);
   }
 
@@ -170,12 +173,13 @@ export class OverrideWatch implements RemoteInput {
 
   #read(options: CallOptions, onWidened?: (lists?: Lists) => void): Promise<Lists> {
     const reading = this.#reading.then(async () => {
-      const services = this.#agent.services();
+      const services = this.#agent.permittedServices();
       // A user with permission for single services would be denied the idle scope.
       const scope = services.size === 0 ? this.#scope : findScope(services);
       const cover = (lists?: Lists): void => {
         if (!this.#covers(scope)) onWidened?.(lists);
         this.#scope = scope;
+        this.#isScopeDenied = lists === undefined;
       };
       const lists = await readScope(this.#client, scope, options).catch((error: unknown) => {
         if (isDenial(error)) cover();

@@ -5,6 +5,7 @@ import type { Entry } from '../write/entries.ts';
 import type { Layout } from '../write/layouts.ts';
 import { type LeaseFacts, planWrites } from '../write/plan.ts';
 import { PreviousRun, type SweepOptions } from '../write/previous-run.ts';
+import { isRecordKey } from '../write/records.ts';
 import type { Registry } from '../write/registry.ts';
 import { StoredKeys } from '../write/stored-keys.ts';
 
@@ -32,7 +33,7 @@ export async function previewWrites(
   await stored.verify(entries, {});
   const previous = new PreviousRun(registry, options, anyLease);
   previous.note(stored.pairs);
-  const removals = await previous.planSweep(options.layouts, entries, {});
+  const removals = (await previous.planSweep(options.layouts, entries, {})).filter(({ key }) => !isRecordKey(key));
   const writes = [...planWrites(entries, stored.pairs, anyLease), ...removals];
   const lines = writes.map((write) => {
     if (write.kind !== 'put') return `- ${write.key}`;

@@ -36,7 +36,8 @@ export interface MarkerEvents {
 
 /** Methods reject if the store is unreachable, so that the reconciler retries them in order. */
 export class Markers {
-  readonly #writer: MarkerWriter;
+  readonly #createWriter: () => MarkerWriter;
+  #writer: MarkerWriter;
   readonly #prefixes: readonly string[];
   readonly #log: Logger;
   readonly #onRetry: () => void;
@@ -52,7 +53,8 @@ export class Markers {
     log: Logger,
     { onReset, onRetry }: MarkerEvents,
   ) {
-    this.#writer = new MarkerWriter(client, writer, onReset);
+    this.#createWriter = () => new MarkerWriter(client, writer, onReset);
+    this.#writer = this.#createWriter();
     this.#prefixes = layouts.filter(({ kind }) => kind !== undefined).map(({ root }) => root);
     this.#transient = isTransient ? client : undefined;
     this.#log = log;
@@ -100,6 +102,13 @@ export class Markers {
   async release(options: CallOptions): Promise<void> {
     if (this.#isOverdue) await this.#tolerate(() => this.#writer.retractInherited(new Set(), options));
     await this.#tolerate(() => this.#writer.release(options));
+  }
+
+  /** Continues on a new lease, because a marker that can no longer be deleted would block changes to the others. */
+  startOver(): void {
+    this.#writer.close();
+    this.#writer = this.#createWriter();
+    this.#isRejected = false;
   }
 
   close(): void {

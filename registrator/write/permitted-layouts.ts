@@ -3,7 +3,7 @@ import type { CallOptions } from '../../client/api.ts';
 import { isDenial } from '../../client/denial.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Layout } from './layouts.ts';
-import type { Registry } from './registry.ts';
+import { isWritable, type Registry } from './registry.ts';
 
 export class PermittedLayouts {
   readonly #all: readonly Layout[];
@@ -46,16 +46,8 @@ export class PermittedLayouts {
     return true;
   }
 
-  /** The store checks the permissions for a conditional write even if its condition fails. */
-  async #isWritable({ root }: Layout, options: CallOptions): Promise<boolean> {
-    const key = `${root}${this.#probedService}/`;
-    try {
-      await this.#registry.write([{ kind: 'sweep', key, seen: { key, value: '', lease: 0n, revision: 0 } }], options);
-      return true;
-    } catch (error) {
-      if (isDenial(error)) return false;
-      throw error;
-    }
+  #isWritable({ root }: Layout, options: CallOptions): Promise<boolean> {
+    return isWritable(this.#registry, [`${root}${this.#probedService}/`], options);
   }
 }
 

@@ -1,10 +1,14 @@
 /**
  * Finds the keys that earlier agent processes on this host have left behind, without reading those of other hosts.
  *
- * A lease is from the previous run if it held a wanted key. Other agents on this host, such as `exec`, have leases of
- * their own, so their keys are never removed. Keys that cannot be attributed expire with their lease.
+ * A lease is from the previous run if it was handed over, or held a wanted key with a default ID of this host. Other
+ * agents on this host, such as `exec`, have leases of their own, so their keys are never removed. Keys that cannot be
+ * attributed expire with their lease.
  */
 import type { CallOptions } from '../../client/api.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { FAILURES_PREFIX } from '../../model/services/failure.ts';
+import { readInstance } from '../../model/services/layout.ts';
 import { isIdOfHost } from '../service.ts';
 import type { Layout } from './layouts.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
@@ -20,6 +24,8 @@ export interface SweepOptions {
   readonly sweepUnleased: boolean;
   /** Look for those among all keys, even if no wanted key was one of them. */
   readonly scansAll?: boolean | undefined;
+  /** The leases that the previous process has handed over. */
+  readonly inheritedLeases?: readonly bigint[];
 }
 
 export class PreviousRun {
@@ -27,38 +33,48 @@ export class PreviousRun {
   readonly #options: SweepOptions;
   readonly #own: LeaseFacts;
   /** Includes 0 if a wanted key had no lease. */
-  readonly #leases = new Set<bigint>();
+  readonly #leases: Set<bigint>;
+  /** Leases with an instance of another node, which may use an ID of this host or a copy of its state directory. */
+  readonly #foreign = new Set<bigint>();
 
   constructor(registry: Registry, options: SweepOptions, own: LeaseFacts) {
     this.#registry = registry;
     this.#options = options;
     this.#own = own;
+    this.#leases = new Set(options.inheritedLeases);
   }
 
   /** Must be called before wanted keys are taken over. */
   note(stored: ReadonlyMap<string, StoredPair>): void {
-    for (const [key, { lease }] of stored) {
-      if (!this.#own.isOwn(lease) && this.#isOfHost(key)) this.#leases.add(lease);
+    for (const [key, { value = '', lease }] of stored) {
+      if (this.#own.isOwn(lease)) continue;
+      if (this.#isOfHost(key)) this.#leases.add(lease);
+      if (this.#isOfOtherNode(key, value)) this.#foreign.add(lease);
     }
   }
 
-  /** Returns the removals of the keys that are no longer wanted. */
+  /** Returns the removals of the keys that are no longer wanted, and of all failure records. */
   async planSweep(
     layouts: readonly Layout[],
     wanted: ReadonlyMap<string, unknown>,
     options: CallOptions,
   ): Promise<Write[]> {
-    const swept = layouts.filter(({ endsWithId }) => endsWithId);
-    const isLeftover = (key: string): boolean =>
-      !wanted.has(key) && this.#isOfHost(key) && swept.some(({ root }) => key.startsWith(root));
-    const leases = [...this.#leases].filter((lease) => lease !== 0n);
-    const found = (await this.#listUnleased(swept, options)).filter(({ key }) => isLeftover(key));
+    const roots = [FAILURES_PREFIX, ...layouts.map(({ root }) => root)];
+    const isLeftover = (key: string): boolean => !wanted.has(key) && roots.some((root) => key.startsWith(root));
+    const leases = [...this.#leases].filter((lease) => lease !== 0n && !this.#own.isOwn(lease));
+    const found = (await this.#listUnleased(layouts, options)).filter(
+      ({ key }) => isLeftover(key) && this.#isOfHost(key),
+    );
     for (const batch of batches((await listLeasedKeys(this.#registry, leases, options)).filter(isLeftover))) {
-      for (const seen of await this.#registry.read(batch, options)) {
-        if (seen !== undefined && leases.includes(seen.lease)) found.push(seen);
+      for (const seen of (await this.#registry.read(batch, options).catch(ignoreDenial)) ?? []) {
+        if (seen === undefined || !leases.includes(seen.lease)) continue;
+        if (this.#isOfOtherNode(seen.key, seen.value)) this.#foreign.add(seen.lease);
+        found.push(seen);
       }
     }
-    return found.map((seen) => ({ kind: 'sweep', key: seen.key, seen }));
+    return found
+      .filter(({ lease }) => lease === 0n || !this.#foreign.has(lease))
+      .map((seen) => ({ kind: 'sweep', key: seen.key, seen }));
   }
 
   async #listUnleased(layouts: readonly Layout[], options: CallOptions): Promise<StoredKey[]> {
@@ -67,10 +83,19 @@ export class PreviousRun {
     const limit = scansAll || this.#leases.has(0n) ? undefined : SCANNED_KEYS_MAX;
     const lists = await Promise.all(
       layouts
-        .filter(({ isImplicit }) => !isImplicit)
+        .filter(({ endsWithId, isImplicit }) => endsWithId && !isImplicit)
         .map(({ root }) => this.#registry.list(root, options, limit).catch(ignoreDenial)),
     );
     return lists.flatMap((keys = []) => keys.filter(({ lease }) => lease === 0n));
+  }
+
+  #isOfOtherNode(key: string, value: string): boolean {
+    const record = readInstance(key.split('/').slice(-2).join('/'), value);
+    if (record instanceof InvalidRecord) return false;
+    const { hostname } = this.#options;
+    const { id, node } = record.instance;
+    if (node !== undefined) return node !== hostname;
+    return !isIdOfHost(id, hostname) && isIdOfHost(id, id.split(':')[0]!);
   }
 
   #isOfHost(key: string): boolean {

@@ -5,6 +5,7 @@
  */
 
 import type { CallOptions } from '../../client/api.ts';
+import { isDenial } from '../../client/denial.ts';
 import { hasCode } from '../../client/presence/lease-writer.ts';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -17,7 +18,8 @@ import { KeyWatches } from './key-watches.ts';
 import type { Layout } from './layouts.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
-import { PermittedLayouts } from './permitted-layouts.ts';
+import { PermittedLayouts, withoutImplicit } from './permitted-layouts.ts';
+import { listKeys, PermittedServices } from './permitted-services.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, Records } from './records.ts';
@@ -39,8 +41,6 @@ export interface ReconcilerOptions extends SweepOptions {
   verifyMs: number;
   /** Limit on one call to the store, and on the removal of the keys at the end, in milliseconds. */
   callTimeoutMs: number;
-  /** The leases that the previous process has handed over. */
-  inheritedLeases?: readonly bigint[];
 }
 
 /** A part of the desired state that is itself read from the store. */
@@ -75,6 +75,8 @@ const ATTEMPTS_MAX = 10;
 export interface WriteStatus {
   /** Why the last update of the store failed; empty if it succeeded. */
   trouble: string;
+  /** Why the store denies single services, by name. The others are not affected. */
+  denials: ReadonlyMap<string, string>;
   transactions: number;
   keys: number;
   leases: number;
@@ -95,6 +97,7 @@ export class Reconciler {
   readonly #records: Records | undefined;
   readonly #markers: Markers | undefined;
   readonly #layouts: PermittedLayouts;
+  readonly #services: PermittedServices;
   readonly #inherited: Set<bigint>;
   /** Undefined once its keys have been removed. */
   #previousRun: PreviousRun | undefined;
@@ -134,6 +137,7 @@ export class Reconciler {
     this.#inherited = new Set(options.inheritedLeases);
     this.#previousRun = new PreviousRun(registry, options, this.#leases);
     this.#layouts = new PermittedLayouts(options.layouts, registry, log);
+    this.#services = new PermittedServices(this.#layouts, registry, log);
     const onReset = (): void => {
       this.#wasReset = true;
     };
@@ -161,7 +165,13 @@ export class Reconciler {
 
   get status(): WriteStatus {
     const keys = this.#stored.pairs.size;
-    return { trouble: this.#trouble, transactions: this.#transactions.count, keys, leases: this.#leases.live.length };
+    return {
+      trouble: this.#trouble,
+      denials: this.#services.denials,
+      transactions: this.#transactions.count,
+      keys,
+      leases: this.#leases.live.length,
+    };
   }
 
   start(): void {
@@ -175,8 +185,8 @@ export class Reconciler {
   }
 
   /**
-   * Resolves when the store holds the state that was desired at the time of the call. Stays pending if the reconciler
-   * is closed first.
+   * Resolves when the store holds the state that was desired at the time of the call, except for denied services.
+   * Stays pending if the reconciler is closed first.
    */
   written(): Promise<void> {
     const written = new Promise<void>((resolve) => this.#waiting.push(resolve));
@@ -184,13 +194,14 @@ export class Reconciler {
     return written;
   }
 
-  /** Like {@link written}, but resolves with false after `timeoutMs`. */
-  flush(timeoutMs: number): Promise<boolean> {
+  /** Like {@link written}, but resolves with false after `timeoutMs`, or if `service` (default: any) is denied. */
+  flush(timeoutMs: number, service?: string): Promise<boolean> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, timeoutMs, false);
       void this.written().then(() => {
         clearTimeout(timer);
-        resolve(true);
+        const { denials } = this.#services;
+        resolve(service === undefined ? denials.size === 0 : !denials.has(service));
       });
     });
   }
@@ -248,7 +259,7 @@ export class Reconciler {
       const waiting = this.#waiting.splice(0);
       const verify = this.#verifyDue || this.#listDue;
       try {
-        await this.#pass(verify).catch((error: unknown) => this.#retryWithoutDeniedLayout(error));
+        await this.#passWithoutDenied(verify);
         backoff.reset();
         if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
         this.#trouble = '';
@@ -307,6 +318,8 @@ export class Reconciler {
         throw error;
       });
     if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#verifyDue = true;
+    // Constant changes postpone the periodic comparison, but must not keep a service out.
+    await this.#services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
     let { isComplete, desired } = await this.#readDesired();
     await this.#read(desired);
     const mayBeBehind = isVerifying || this.#trouble !== '';
@@ -352,18 +365,52 @@ export class Reconciler {
   async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, Entry> }> {
     const input = this.#parts.remoteInput?.();
     while (input?.isComplete() === false) await input.refresh(this.#callOptions());
-    const desired = this.#parts.desired(this.#layouts.current);
+    const desired = this.#listPermitted();
     this.#watches.update(desired);
     return { isComplete: this.#parts.complete(), desired };
   }
 
-  async #retryWithoutDeniedLayout(error: unknown): Promise<void> {
-    const [first] = this.#parts.desired(this.#layouts.current).values();
+  #listPermitted(): ReadonlyMap<string, Entry> {
+    return this.#services.filter(this.#parts.desired(this.#layouts.current));
+  }
+
+  /** Each repetition leaves out at least one more service or layout. */
+  async #passWithoutDenied(isVerifying: boolean): Promise<void> {
+    try {
+      await this.#pass(isVerifying);
+    } catch (error) {
+      if (!isDenial(error)) throw error;
+      const { current } = this.#layouts;
+      const isExplained =
+        (await this.#dropDeniedServices(withoutImplicit(current))) ||
+        (await this.#dropDeniedLayout(error)) ||
+        (await this.#dropDeniedServices(current));
+      if (!isExplained) throw error;
+      await this.#passWithoutDenied(isVerifying);
+    }
+  }
+
+  async #dropDeniedServices(layouts: readonly Layout[]): Promise<boolean> {
+    const [storedKey] = this.#stored.pairs.keys();
+    const denied = await this.#services.blame(this.#listPermitted(), layouts, storedKey, this.#callOptions());
+    const keys = new Set(denied.flatMap((service) => listKeys(service, this.#layouts.current)));
+    const leases = this.#stored.forget((key) => keys.has(key));
+    if ([...leases].some((lease) => this.#leases.isOwn(lease))) this.#markers?.startOver();
+    this.#abandon(leases);
+    for (const { name } of denied) this.#abandon(this.#records?.forget(name) ?? []);
+    return denied.length > 0;
+  }
+
+  async #dropDeniedLayout(error: RosterError): Promise<boolean> {
+    const [first] = this.#listPermitted().values();
     const denied = await this.#layouts.blame(error, first?.service.name ?? '', this.#callOptions());
-    if (denied === undefined) throw error;
-    // Keys that can no longer be updated must not outlive their instance, so their leases are left to expire.
-    for (const lease of this.#stored.forgetLayout(denied)) this.#leases.drop(lease);
-    await this.#pass(false);
+    if (denied !== undefined) this.#abandon(this.#stored.forget((key) => key.startsWith(denied.root)));
+    return denied !== undefined;
+  }
+
+  /** Keys that can no longer be updated must not outlive their instance, so their leases are left to expire. */
+  #abandon(leases: Iterable<bigint>): void {
+    for (const lease of leases) this.#leases.drop(lease);
   }
 
   async #write(desired: ReadonlyMap<string, Entry>, isComplete: boolean): Promise<void> {
@@ -439,9 +486,13 @@ export class Reconciler {
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
     if (this.#previousRun === undefined) return;
     const writes = await this.#previousRun.planSweep(this.#layouts.current, desired, this.#callOptions());
-    await this.#transactions.write(writes);
-    if (writes.length > 0) {
-      this.#parts.log.info({ keys: writes.map(({ key }) => key) }, 'removed keys left by a previous run');
+    // The failure records of current instances are continued.
+    const continued = new Set(this.#parts.records?.restorable());
+    const records = writes.filter(({ key }) => isRecordKey(key) && !continued.has(key));
+    // Their permissions differ. Keys that the user may not remove expire with their lease.
+    for (const group of [writes.filter(({ key }) => !isRecordKey(key)), records]) {
+      if (group.length === 0 || !(await this.#transactions.write(group).catch(ignoreDenial))) continue;
+      this.#parts.log.info({ keys: group.map(({ key }) => key) }, 'removed keys left by a previous run');
     }
     this.#previousRun = undefined;
   }

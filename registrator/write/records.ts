@@ -78,6 +78,13 @@ export class Records {
     this.#verifyDue = true;
   }
 
+  /** Drops the records of a service that the store denies, and returns their leases. */
+  forget(name: string): Set<bigint> {
+    return this.#stored.forget((key) =>
+      [FAILURES_PREFIX, READS_PREFIX].some((root) => key.startsWith(`${root}${name}/`)),
+    );
+  }
+
   /** Writes what differs; with `verify`, after a comparison with the store. Rejects only if the agent has a bug. */
   async update(verify: boolean): Promise<void> {
     this.#verifyDue ||= verify;

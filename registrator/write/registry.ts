@@ -76,3 +76,9 @@ export async function listLeasedKeys(
   const lists = await Promise.all(leases.map((id) => registry.leaseKeys(id, options).catch(ignoreDenial)));
   return lists.flatMap((keys = []) => keys);
 }
+
+/** Changes nothing. The store checks the permissions for a conditional write even if its condition fails. */
+export async function isWritable(registry: Registry, keys: readonly string[], options: CallOptions): Promise<boolean> {
+  const probes = keys.map((key): Write => ({ kind: 'sweep', key, seen: { key, value: '', lease: 0n, revision: 0 } }));
+  return (await registry.write(probes, options).catch(ignoreDenial)) !== undefined;
+}

@@ -4,7 +4,6 @@ import type { CallOptions } from '../../client/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { readInstance } from '../../model/services/layout.ts';
-import type { Layout } from './layouts.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
 import type { Registry, StoredKey, Write } from './registry.ts';
 
@@ -68,11 +67,11 @@ export class StoredKeys {
     }
   }
 
-  /** Drops the keys of a layout that is no longer written, and returns their leases. */
-  forgetLayout({ root }: Layout): Set<bigint> {
+  /** Drops the keys that are no longer written, and returns their leases. */
+  forget(isDropped: (key: string) => boolean): Set<bigint> {
     const leases = new Set<bigint>();
     for (const [key, { lease }] of this.#pairs) {
-      if (!key.startsWith(root)) continue;
+      if (!isDropped(key)) continue;
       leases.add(lease);
       this.#pairs.delete(key);
     }

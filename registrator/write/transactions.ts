@@ -1,5 +1,6 @@
 /** Applies planned writes: puts each key on a lease, and records what the store holds afterwards. */
 import type { CallOptions } from '../../client/api.ts';
+import { isDenial } from '../../client/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Leases } from './leases.ts';
 import { batches, type PlannedWrite } from './plan.ts';
@@ -63,7 +64,7 @@ export class Transactions {
       if (error instanceof RosterError && error.code === 'LeaseNotFound' && lease !== undefined) {
         // The store rejected the whole transaction, and it has no keys on that lease any more.
         leases.drop(lease);
-      } else {
+      } else if (!isDenial(error)) {
         stored.uncertain(batch);
         onUncertain?.();
       }

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -5,9 +6,14 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { Client, type ClientOptions } from '../../client/index.ts';
 import { put } from '../../client/txn.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
+import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import { type AgentOptions, type StopPolicy, startAgent } from '../../registrator/agent.ts';
+import { serviceRoutes } from '../../registrator/api/routes.ts';
+import { runRegistrator } from '../../registrator/cli.ts';
+import { apiSources } from '../../registrator/consul/agent/sources.ts';
+import { endpoints } from '../../registrator/operate/http.ts';
 import { OVERRIDE_RANGES_MAX, OverrideWatch } from '../../registrator/operate/overrides.ts';
 import type { Service } from '../../registrator/service.ts';
 import type { Sink } from '../../registrator/source.ts';
@@ -15,8 +21,8 @@ import { HANDOVER_FILE } from '../../registrator/state/lease-handover.ts';
 import { defaultLayouts } from '../../registrator/write/layouts.ts';
 import { batches } from '../../registrator/write/plan.ts';
 import { SCANNED_KEYS_MAX } from '../../registrator/write/previous-run.ts';
-import { rosterctl } from '../ctl/run-ctl.ts';
 import { readMetric } from '../support/metrics.ts';
+import { startScopedStore } from './scoped-store.ts';
 import { contents, type RunningStore, recordEvents, recordingLog, startRelay, startStore } from './store.ts';
 
 const DRAINED = '{"state":"draining"}';
@@ -168,6 +174,20 @@ describe('a restart with a state directory', () => {
     expect(await registered()).toEqual([]);
   });
 
+  it.each([
+    ['removes an explicit ID on a lease that was handed over', 'h1', true, [], 0],
+    ['removes an explicit ID next to a wanted default ID', 'h1', false, [service('web')], 0],
+    ['keeps an explicit ID on an unknown lease', 'h1', false, [{ ...service('web'), id: 'moved' }], 1],
+    ['keeps the keys of the node whose directory was copied', 'h2', true, [], 1],
+    ['keeps the keys of a node that used an ID of this host', 'h2', false, [service('web')], 1],
+  ])('%s', async (_, hostname, isHandedOver, kept, left) => {
+    await (await start([...kept, { ...service('db'), id: 'main' }], { stateDir, hostname })).stop({ kind: 'restart' });
+    await client.put(`${FAILURES_PREFIX}db/main`, '{}', { lease: (await read())[0]!.lease });
+    await start(kept, isHandedOver ? { stateDir } : {});
+    for (const root of ['/services/', '/catalog/', FAILURES_PREFIX])
+      expect(await registered(`${root}db/`)).toHaveLength(left);
+  });
+
   it.each<[string, Partial<AgentOptions>, (lease: bigint) => unknown]>([
     ['the TTL has changed', { ttlSeconds: 500 }, () => {}],
     ['a layout was removed', { layouts: defaultLayouts().slice(0, 1) }, () => {}],
@@ -185,15 +205,97 @@ describe('a restart with a state directory', () => {
 });
 
 it('needs permission only for its own services', async () => {
-  const secured = await startStore();
-  onTestFinished(() => secured.stop());
-  const commands = ['user add root:pw', 'user grant-role root root', 'user add web:pw --preset agent --service web'];
-  for (const command of [...commands, 'auth enable']) {
-    expect(await rosterctl(['--endpoints', secured.endpoint, ...command.split(' ')])).toMatchObject({ code: 0 });
-  }
-  const connection = { endpoints: [secured.endpoint], user: 'web', password: 'pw' };
+  const { connection } = await startScopedStore();
   await (await start([service('web'), service('web', 81)], {}, connection)).stop({ kind: 'restart' });
   const { log } = await start([service('web')], { sweepUnleased: true }, connection);
   expect(log.lines).toContain('info removed keys left by a previous run');
   expect(log.reasons.filter((reason) => reason.includes('permission'))).toEqual([]);
+});
+
+describe('a service without permission', () => {
+  const REASON =
+    'permission denied for service db: the user needs readwrite permission on /services/db/ and /catalog/db/';
+  const list = async (root: Client, prefix = '/services/') =>
+    (await root.getPrefix(prefix)).kvs.map(({ key }) => key.slice(prefix.length));
+
+  it('fails alone, until its definition is deleted', async () => {
+    const { root, connection } = await startScopedStore();
+    const { agent, log, set } = await start([service('web')], {}, connection);
+    const http = endpoints(agent);
+    set([service('db'), service('web', 81)].map((each) => ({ ...each, reads: ['/a'] })));
+    expect([await agent.flush(30_000), await agent.flush(30_000, 'web')]).toEqual([false, true]);
+    for (const prefix of ['/services/', '/catalog/', MARKERS_PREFIX])
+      expect(await list(root, prefix)).toEqual(['web/h1:web:81']);
+    expect(await list(root, READS_PREFIX)).toEqual(['web/h1']);
+    expect(log.reasons.filter((reason) => reason.includes('permission'))).toEqual([REASON]);
+    const response = await http.request('/ready');
+    expect([response.status, await response.text()]).toEqual([503, `${REASON}\n`]);
+    await root.put(`${OVERRIDES_PREFIX}web/h1:web:81`, DRAINED);
+    await expect.poll(() => list(root)).toEqual([]);
+
+    set([service('web')]);
+    expect(await agent.flush(30_000)).toBe(true);
+    expect((await http.request('/ready')).status).toBe(200);
+    set([service('db')]);
+    await expect.poll(() => list(root)).toEqual([]);
+  });
+
+  it('follows grants and revocations', async () => {
+    const { root, ctl, connection } = await startScopedStore();
+    const { agent, set } = await start([service('web'), service('db', 5432)], { verifyMs: 200 }, connection);
+    await ctl('role add db');
+    await ctl('role grant-permission db readwrite / --prefix');
+    await ctl('user grant-role web db');
+    await expect.poll(() => agent.flush(30_000)).toBe(true);
+    expect(await list(root, MARKERS_PREFIX)).toHaveLength(2);
+    await ctl('user revoke-role web db');
+    await expect.poll(() => agent.writes.denials.has('db')).toBe(true);
+    expect(await agent.flush(30_000, 'web')).toBe(true);
+    set([service('web', 81), service('db', 5432)]);
+    for (const prefix of ['/services/', MARKERS_PREFIX])
+      await expect.poll(() => list(root, `${prefix}web/`)).toEqual(['h1:web:81']);
+  });
+
+  it('is told apart from a denied layout', async () => {
+    const { root, ctl, connection } = await startScopedStore();
+    await ctl('role add old');
+    await ctl('role grant-permission old readwrite /services/old/ --prefix');
+    await ctl('user grant-role web old');
+    const { agent } = await start([service('db'), service('old')], {}, connection);
+    expect([await list(root), [...agent.writes.denials.keys()]]).toEqual([['old/h1:old:80'], ['db']]);
+  });
+
+  it('is an error for the API and for --once', async () => {
+    const { connection } = await startScopedStore();
+    const definitions = ['db', 'web'].map((name) => ({ name, ip: '10.0.0.1', port: 90 }));
+    const api = apiSources(undefined, false);
+    const { agent } = await start([service('web')], { api }, connection);
+    const http = serviceRoutes(agent, api.registrations).onError(({ message }, context) => context.text(message, 500));
+    const post = (at: number) =>
+      http.request('/services', {
+        method: 'POST',
+        body: JSON.stringify(definitions[at]),
+        headers: { 'content-type': 'application/json' },
+      });
+    expect(await (await post(0)).text()).toContain(REASON);
+    expect((await post(1)).status).toBe(200);
+
+    const files = await mkdtemp(join(tmpdir(), 'roster-denied-'));
+    onTestFinished(() => rm(files, { recursive: true }));
+    for (const { name, ip } of definitions)
+      await writeFile(join(files, `${name}.toml`), `[[service]]\nname = "${name}"\nip = "${ip}"\nport = 91\n`);
+    const log = recordingLog();
+    const args = [
+      '--once',
+      '--no-docker',
+      '--files',
+      files,
+      '--user',
+      'web:pw',
+      '--endpoints',
+      ...connection.endpoints,
+    ];
+    expect(await runRegistrator(args, { env: {}, signals: new EventEmitter(), log })).toBe(1);
+    expect(log.reasons).toContain(REASON);
+  });
 });

@@ -352,12 +352,9 @@ describe('Reconciler', () => {
       await after.want(service('a', 1), service('b', 9));
       after.known();
       await after.want(service('a', 1), service('b', 9));
-      await eventually('the last event', () => events.length === 3);
-      expect(events).toEqual([
-        `put ${prefix}/a/h1:a:80 10.0.0.1:1`,
-        `put ${prefix}/b/h1:b:80 10.0.0.1:9`,
-        `delete ${prefix}/old/h1:old:80`,
-      ]);
+      await eventually('the last event', () => events.length === 4);
+      expect(events.slice(0, 2)).toEqual([`put ${prefix}/a/h1:a:80 10.0.0.1:1`, `put ${prefix}/b/h1:b:80 10.0.0.1:9`]);
+      expect(events.slice(2).sort()).toEqual([`delete ${prefix}/custom/custom`, `delete ${prefix}/old/h1:old:80`]);
       expect((await contents(client, prefix)).pairs).toHaveProperty([`${prefix}/exec/h1:exec:80`]);
     });
 

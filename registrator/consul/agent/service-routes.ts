@@ -5,7 +5,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { consulIdOf } from '../../../model/services/consul-view.ts';
 import { readJson } from '../../api/body.ts';
 import { Refusal } from '../../api/refusal.ts';
-import { deregister } from '../../api/routes.ts';
+import { deregister, refuseDenied } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';
 import { datacenterOf } from '../datacenter.ts';
 import { fromRequest } from '../definition/form.ts';
@@ -102,6 +102,7 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
     const replaced = replaces && registrations.byAlias(definition.id);
     if (replaced) agent.maintain(fullName(replaced.service), false);
     await synced(agent);
+    refuseDenied(agent, definition.name);
     return context.body(null);
   });
   app.put('/agent/service/deregister/:id{.+}', async (context) => {
@@ -118,7 +119,7 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
   app.put('/agent/reload', async (context) => {
     await agent.reload();
     await synced(agent);
-    const errors = agent.definitionErrors();
+    const errors = [...agent.definitionErrors(), ...agent.writes.denials.values()];
     if (errors.length > 0)
       throw new Refusal(500, `some definitions were not loaded:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}`);
     return context.body(null);
