@@ -1,8 +1,10 @@
 /** `npm run bench -- fleet`: thousands of agents against three members with TLS and authentication. */
-import { spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { short, table } from '../report/tables.ts';
@@ -13,6 +15,7 @@ import type { Job } from './site-main.ts';
 const help = `npm run bench -- fleet [options]
   --agents 100,1000   fleet sizes; each agent has ten instances and reads one service
   --auth certificate  or password (one shared user), or passwords (a user for each)
+  --starting N        start at most N agents at a time (default: all)
   --phases LIST       what follows the cold start (default: all)
       idle            30 s without changes
       change          100 changes of the service that every agent reads
@@ -49,6 +52,7 @@ export async function benchFleet(args: string[]): Promise<void> {
     options: {
       agents: { type: 'string', default: '100,1000' },
       auth: { type: 'string', default: 'certificate' },
+      starting: { type: 'string', default: 'Infinity' },
       phases: { type: 'string', default: Object.keys(PHASES).join(',') },
       verbose: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
@@ -58,6 +62,7 @@ export async function benchFleet(args: string[]): Promise<void> {
   const phases = [...new Set(`start,${values.phases}`.split(','))];
   const auth = AUTH_METHODS.find((method) => method === values.auth);
   const isValid =
+    Number(values.starting) >= 1 &&
     sizes.every((size) => Number.isInteger(size) && size >= INSTANCES_PER_SERVICE) &&
     phases.every((phase) => Object.hasOwn(PHASES, phase));
   if (values.help || auth === undefined || !isValid) {
@@ -66,14 +71,19 @@ export async function benchFleet(args: string[]): Promise<void> {
   }
   let smallest: readonly Outcome[] | undefined;
   for (const agents of sizes) {
-    const outcomes = runSite({ agents, auth }, phases, values.verbose);
+    const starting = Math.min(Number(values.starting), agents);
+    const outcomes = await runSite({ agents, starting, auth }, phases, values.verbose);
     console.log(`\n${agents} agents, --auth ${auth}\n\n${formatOutcomes(phases, outcomes, smallest)}`);
     smallest ??= outcomes;
   }
 }
 
 /** The kernel ends all of the site's processes with its PID namespace. */
-function runSite(fleet: Omit<Plan, 'directory'>, phases: readonly string[], isVerbose: boolean): Outcome[] {
+async function runSite(
+  fleet: Omit<Plan, 'directory'>,
+  phases: readonly string[],
+  isVerbose: boolean,
+): Promise<Outcome[]> {
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
   const job: Job = { plan: { ...fleet, directory }, phases, isVerbose };
   const args = [...SANDBOX, 'ip link set lo up && "$@"', 'sh', process.execPath, SITE_MAIN, JSON.stringify(job)];
@@ -81,12 +91,12 @@ function runSite(fleet: Omit<Plan, 'directory'>, phases: readonly string[], isVe
     PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
     ROSTER_BENCH_NODE_FLAGS: process.env.ROSTER_BENCH_NODE_FLAGS,
   };
-  const { status, stdout } = spawnSync('unshare', args, {
-    env,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'inherit'],
+  const site = spawn('unshare', args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  process.once('exit', () => {
+    site.kill('SIGKILL');
+    rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
   });
-  rmSync(directory, { recursive: true, force: true });
+  const [stdout, [status]] = await Promise.all([text(site.stdout), once(site, 'exit')]);
   if (status !== 0) throw new Error(`the run with ${fleet.agents} agents failed; see --help for its requirements`);
   return JSON.parse(stdout) as Outcome[];
 }

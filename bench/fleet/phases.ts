@@ -26,7 +26,7 @@ export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> 
   async start(site) {
     const hashSeconds = site.plan.auth === 'certificate' ? undefined : timeHash() * site.plan.agents;
     const outcome = await recover(site, async () => {
-      await site.shards.ask('start');
+      await site.shards.ask('start', Math.ceil(site.plan.starting / site.shards.pids.length));
       await site.settle(0);
     });
     return hashSeconds ? { ...outcome, remark: `one hash for each agent takes ${short(hashSeconds)} s` } : outcome;
@@ -51,7 +51,7 @@ export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> 
 
   upgrade: (site) =>
     recover(site, async () => {
-      await site.shards.ask('restart', Math.ceil((site.plan.agents * ROLLING_SHARE) / site.shards.pids.length));
+      await site.shards.ask('start', Math.ceil((site.plan.agents * ROLLING_SHARE) / site.shards.pids.length));
       await site.settle(0);
     }),
 

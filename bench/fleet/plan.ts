@@ -13,6 +13,8 @@ export const AUTH_METHODS = ['certificate', 'password', 'passwords'] as const;
 
 export interface Plan {
   readonly agents: number;
+  /** How many agents are starting at any time during the cold start. */
+  readonly starting: number;
   readonly auth: (typeof AUTH_METHODS)[number];
   /** Has the certificates, the members' data and the agents' state. */
   readonly directory: string;

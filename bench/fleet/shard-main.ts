@@ -6,6 +6,8 @@ import { AGENT_ENDPOINTS, certificateFiles } from './cluster.ts';
 import { type Host, startHost } from './host.ts';
 import { PASSWORD, type Plan, userOf } from './plan.ts';
 
+const PROGRESS_AGENTS = 200;
+
 const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: Plan; indexes: number[] };
 const files = certificateFiles(plan, 'agent');
 const identity = plan.auth === 'certificate' && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
@@ -35,15 +37,14 @@ async function start(index: number): Promise<Host> {
 }
 
 const commands = {
-  async start(): Promise<void> {
-    await Promise.all(indexes.map(start));
-  },
-  async restart(concurrency: number): Promise<void> {
+  /** Restarts the hosts that are running. */
+  async start(concurrency: number): Promise<void> {
     const queue = [...indexes];
     const work = async (): Promise<void> => {
-      for (let index = queue.pop(); index !== undefined; index = queue.pop()) {
-        await hosts.get(index)!.stop();
+      for (let index = queue.shift(); index !== undefined; index = queue.shift()) {
+        await hosts.get(index)?.stop();
         await (await start(index)).ready;
+        if (index % PROGRESS_AGENTS === PROGRESS_AGENTS - 1) console.error(`  agent ${index + 1} is ready`);
       }
     };
     await Promise.all(Array.from({ length: concurrency }, work));
