@@ -40,7 +40,7 @@ const COLUMNS: Readonly<Record<string, (outcome: Outcome) => string | number>> =
   'store CPU s': ({ storeCpuSeconds }) => short(storeCpuSeconds),
   'agent CPU s': ({ agentCpuSeconds }) => short(agentCpuSeconds),
   'keys written': ({ writtenKeys }) => writtenKeys,
-  'leases lost': ({ expiredLeases }) => expiredLeases,
+  'expired leases': ({ expiredLeases }) => expiredLeases,
   elections: ({ elections }) => elections,
   reloads: ({ reloads }) => reloads,
   'member MiB': ({ residentBytes }) => short(residentBytes / MIB),
