@@ -33,8 +33,11 @@ export async function stageRootPassword(dataDir: string, auth: AuthStore, passwo
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot reset the root password: ${obstacle}`);
   }
   const passwords = new WorkerPasswords();
-  const hash = await hashPassword(passwords, password).finally(() => passwords.close());
-  await replaceFile(join(dataDir, FILE), Buffer.from(hash).toString());
+  try {
+    await replaceFile(join(dataDir, FILE), Buffer.from(await hashPassword(passwords, password)).toString());
+  } finally {
+    await passwords.close();
+  }
   syncFolder(dataDir);
 }
 
