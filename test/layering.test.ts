@@ -237,7 +237,14 @@ const allowed: Record<string, readonly string[]> = {
   // Shared by the commands that set up a host.
   'server/programs/setup': ['lib/host', 'server/storage', 'server/config', 'lib/flags', 'core'],
   'server/programs/tls': ['server/programs/setup', 'server/transport/tls', 'lib/flags', 'core'],
-  'server/programs/init': ['server/programs/setup', 'server/config', 'lib/flags', 'core'],
+  'server/programs/init': [
+    'lib/host/log.ts',
+    'server/storage/disk',
+    'server/programs/setup',
+    'server/config',
+    'lib/flags',
+    'core',
+  ],
   'server/programs/join': [
     'lib/host',
     'server/programs/setup',
