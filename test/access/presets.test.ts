@@ -91,6 +91,13 @@ describe('a preset is sufficient', () => {
     await instance.close();
   });
 
+  it('for an application that reads typed values', async () => {
+    await succeed('user add typed:pw --preset application --prefix /config/typed');
+    await succeed('put /_roster/schemas//config/typed/ {"properties":{"pool":{"type":"integer"}}}');
+    await succeed('put /config/typed/pool 5');
+    expect((await login('typed').config('/config/typed/', { typed: true })).value).toEqual({ pool: 5 });
+  });
+
   it('to view releases', async () => {
     await succeed('config publish /config/web/ pool=1 -m first', 'publisher');
     for (const command of ['config status', 'config show', 'history'])
@@ -123,6 +130,7 @@ describe('a preset denies', () => {
     ['/config/web/x', '- r r rw r r - - - -'],
     ['/_roster/releases//config/web/x', '- r r rw r r - - - -'],
     ['/_roster/releases//config/db/x', '- - - - - r - - - -'],
+    ['/_roster/schemas//config/web/x', '- - r rw r r - - - -'],
     ['/services/api/x', 'rw r r r r r rw r r r'],
     ['/services/api-admin/x', 'rw r r r r r - - - -'],
     ['/_roster/holds/instances/db/x', 'rw r r - r r r r r r'],
