@@ -14,6 +14,7 @@ const MEMBER_SETTINGS: readonly Setting[] = [
   ['parallel-scavenge', false],
   // The young generation is collected when this percentage of it is full. With V8's own 80, each collection stops a
   // calm store for 5 to 10 ms, with 15 for one or two. Under a full load, 15 costs a tenth of the throughput.
+  // 40 is a compromise.
   ['minor-gc-task-trigger', 40],
   // V8 optimizes a function after some thousand calls, which takes a calm store hours. Version 12 has no such flag.
   ...(Number.parseInt(process.versions.v8, 10) < 12 ? [['interrupt-budget', 6_000] as const] : []),
