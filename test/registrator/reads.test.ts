@@ -67,7 +67,10 @@ describe('the client library', () => {
     await client.put('/config/shop/port', '1');
     const shop = await client.register('shop', { port: 80, address: '10.0.0.1', id: 'a', reads: ['/config/tax'] });
     const config = await client.config(['/config/common', '/config/shop/'], { service: 'shop' });
-    const program = `shop/${host}:${process.pid}:1`;
+    // The number counts the configurations of this process, which other test files share.
+    const findProgram = async () => Object.keys(await records()).find((name) => name !== 'shop/a');
+    await expect.poll(findProgram).toMatch(new RegExp(`^shop/${host}:${process.pid}:\\d+$`));
+    const program = await findProgram();
     await expect.poll(records).toEqual({
       'shop/a': { host, keys: ['/config/tax'] },
       [program]: { host, keys: ['/config/common/', '/config/shop/'] },
