@@ -70,7 +70,7 @@ describe('the client library', () => {
     // The number counts the configurations of this process, which other test files share.
     const findProgram = async () => Object.keys(await records()).find((name) => name !== 'shop/a');
     await expect.poll(findProgram).toMatch(new RegExp(`^shop/${host}:${process.pid}:\\d+$`));
-    const program = await findProgram();
+    const program = String(await findProgram());
     await expect.poll(records).toEqual({
       'shop/a': { host, keys: ['/config/tax'] },
       [program]: { host, keys: ['/config/common/', '/config/shop/'] },
