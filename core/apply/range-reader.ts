@@ -5,7 +5,7 @@
 import { RosterError } from '../errors.ts';
 import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { EncodedSlice, KvStore, SliceLimits } from '../mvcc/kv-store.ts';
-import type { ByteString } from '../util/bytes.ts';
+import { type ByteString, exclusiveEnd } from '../util/bytes.ts';
 import type { KeyValue, RangeRequest } from '../wire/messages.ts';
 
 /** Limit on the keys examined in one step, whether or not they exist at the revision: well under a millisecond. */
@@ -42,7 +42,7 @@ export class RangeReader {
     this.held = held;
     const { key, range_end: end } = request;
     this.#from = key;
-    this.#to = end === '\0' ? undefined : end === '' ? `${key}\0` : end;
+    this.#to = exclusiveEnd(key, end);
     if (this.#to !== undefined && this.#to <= key) this.#from = undefined;
     else this.#count = held.store.knownCount(key, this.#to, held.revision);
     this.#measureFrom = this.#from;

@@ -2,7 +2,9 @@
  * Estimates how much memory the pairs take that a request returns besides its result: the ranges of a transaction, and
  * previous pairs. The index knows the sizes, so nothing is read.
  */
+
 import type { KvStore } from '../mvcc/kv-store.ts';
+import { exclusiveEnd } from '../util/bytes.ts';
 import type { DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/messages.ts';
 import { readLimit } from './range.ts';
 
@@ -41,7 +43,7 @@ function rangeBytes(store: Sizes, request: RangeRequest): number {
 
 /** `limit` 0: none. */
 function spanBytes(store: Sizes, key: string, end: string, limit: number): number {
-  const to = end === '\0' ? undefined : end === '' ? `${key}\0` : end;
+  const to = exclusiveEnd(key, end);
   if (to !== undefined && to <= key) return 0;
   const { revision } = store;
   const count = end === '' ? 1 : (store.knownCount(key, to, revision) ?? store.keyCount);

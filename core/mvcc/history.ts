@@ -3,9 +3,15 @@ import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { type Event, EventType } from '../wire/messages.ts';
 import type { Backend } from './backend.ts';
-import type { RevisionEvents } from './kv-store.ts';
+import type { KeyIndex } from './key-index.ts';
+import type { KeySpace } from './key-space.ts';
+import type { RevisionEvents, SparseQuery } from './kv-store.ts';
 import { decodePair, keyOfPair, tombstonePair } from './pairs.ts';
-import { isTombstoneKey, parseRevision, revisionKey } from './revision.ts';
+import type { View } from './reader.ts';
+import { isTombstoneKey, parseRevision, type Revision, revisionKey } from './revision.ts';
+
+/** A scan ends with the revision in which it reaches this many rows: a few milliseconds. */
+export const SCANNED_ROWS_MAX = 2_000;
 
 /** See KvStore.events. Reads up to and including revision `current`. */
 export function readEvents(
@@ -19,12 +25,13 @@ export function readEvents(
   const batches: RevisionEvents[] = [];
   let batch: RevisionEvents | undefined;
   let revisions = 0;
+  let rows = 0;
   let last = 0;
   let next = current + 1;
   backend.scan('key', revisionKey(fromRevision, 0), undefined, (rowKey, value) => {
     const { main } = parseRevision(rowKey);
     if (main !== last) {
-      if (revisions === revisionsMax) {
+      if (revisions === revisionsMax || rows >= SCANNED_ROWS_MAX) {
         next = main;
         return false;
       }
@@ -32,20 +39,58 @@ export function readEvents(
       last = main;
       batch = undefined;
     }
+    rows++;
     const key = keyOfPair(value);
     if (!wanted(key)) return true;
     if (batch === undefined) {
       batch = { revision: main, events: [] };
       batches.push(batch);
     }
-    batch.events.push(eventOf(rowKey, key, main, value));
+    batch.events.push(eventOf(key, main, isTombstoneKey(rowKey) ? undefined : value));
     return true;
   });
   return { batches, next: Math.max(next, fromRevision) };
 }
 
-function eventOf(rowKey: ByteString, key: ByteString, main: number, value: Uint8Array): Event {
-  return isTombstoneKey(rowKey)
+/** See KvStore.sparseEvents. */
+export function readSparseEvents({ space, pairs }: View, query: SparseQuery): Event[] | undefined {
+  return findChanges(space, query)
+    ?.sort((one, other) => one.main - other.main || one.sub - other.sub)
+    .map(({ entry, main, sub, isDeletion }) =>
+      eventOf(entry.key, main, isDeletion ? undefined : pairs.at(entry, main, sub)),
+    );
+}
+
+interface Change extends Revision {
+  readonly entry: KeyIndex;
+  readonly isDeletion: boolean;
+}
+
+function findChanges(space: KeySpace, query: SparseQuery): Change[] | undefined {
+  const { from, to, since, keysMax, eventsMax, bytesMax } = query;
+  if (space.countEach(from, to) > keysMax) return undefined;
+  const changes: Change[] = [];
+  let bytes = 0;
+  const fits = (): boolean => changes.length <= eventsMax && bytes <= bytesMax;
+  space.scanEach(from, to, (entry) => {
+    for (let age = entry.generations - 1; age >= 0; age--) {
+      const generation = entry.generation(age);
+      for (let index = generation.length - 1; index >= 0; index--) {
+        const { main, sub } = generation.at(index);
+        if (main < since) return true;
+        changes.push({ entry, main, sub, isDeletion: generation.isTombstone(index) });
+        bytes += generation.bytesAt(index);
+        if (!fits()) return false;
+      }
+    }
+    return true;
+  });
+  return fits() ? changes : undefined;
+}
+
+/** A deletion has no `value`. */
+function eventOf(key: ByteString, main: number, value: Uint8Array | undefined): Event {
+  return value === undefined
     ? { type: EventType.values.DELETE, kv: tombstonePair(key, main), prev_kv: undefined }
     : { type: EventType.values.PUT, kv: decodePair(value), prev_kv: undefined };
 }

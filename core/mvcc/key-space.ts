@@ -10,6 +10,11 @@ import { KeyLookup } from './key-lookup.ts';
 import { Liveness } from './liveness.ts';
 import type { Revision } from './revision.ts';
 
+/** Up to this many changes are examined without comparing that to the size of the range. */
+const FEW_CHANGES = 16;
+/** Examining a key takes about as long as examining this many changes. */
+const CHANGES_PER_KEY = 4;
+
 export class KeySpace {
   readonly #live = new BTree<KeyIndex>();
   readonly #dead = new BTree<KeyIndex>();
@@ -143,6 +148,11 @@ export class KeySpace {
     return this.#live.countRange(from, to);
   }
 
+  /** The number of living and deleted keys in [from, to). */
+  countEach(from: ByteString, to: ByteString | undefined): number {
+    return this.#live.countRange(from, to) + this.#dead.countRange(from, to);
+  }
+
   /** Visits the living keys of [from, to) in order until `visit` returns false. */
   scanLive(from: ByteString, to: ByteString | undefined, visit: (key: ByteString, entry: KeyIndex) => boolean): void {
     this.#live.scan(from, to, visit);
@@ -153,7 +163,15 @@ export class KeySpace {
    * examining every key.
    */
   knownCount(from: ByteString, to: ByteString | undefined, main: number): number | undefined {
-    const growth = this.#liveness.growthSince(main, from, to);
+    const liveness = this.#liveness;
+    // After an outage, each client reads a small range at a revision that precedes the changes of the whole fleet.
+    if (
+      liveness.hasMoreSince(main, FEW_CHANGES) &&
+      liveness.hasMoreSince(main, CHANGES_PER_KEY * this.countEach(from, to))
+    ) {
+      return this.#countExisting(from, to, main);
+    }
+    const growth = liveness.growthSince(main, from, to);
     return growth === undefined ? undefined : this.countLive(from, to) - growth;
   }
 
@@ -162,8 +180,10 @@ export class KeySpace {
    * key.
    */
   countAt(from: ByteString, to: ByteString | undefined, main: number): number {
-    const known = this.knownCount(from, to, main);
-    if (known !== undefined) return known;
+    return this.knownCount(from, to, main) ?? this.#countExisting(from, to, main);
+  }
+
+  #countExisting(from: ByteString, to: ByteString | undefined, main: number): number {
     let count = 0;
     this.#scanAll(from, to, (entry) => {
       if (entry.existed(main)) count++;

@@ -198,6 +198,11 @@ export interface KvStore extends KvReader {
     wanted: (key: ByteString) => boolean,
   ): { batches: RevisionEvents[]; next: number };
   /**
+   * All events of a range, oldest first; `undefined` if a limit is exceeded. They are found through the index, so
+   * changes of other keys cost nothing.
+   */
+  sparseEvents(query: SparseQuery): Event[] | undefined;
+  /**
    * Part of the keys in [from, to) at `revision`, which must be readable, or have been so when a hold on compaction
    * began. With `pairs` 0, the keys are only counted.
    */
@@ -223,4 +228,16 @@ export interface KvStore extends KvReader {
   knownCount(from: ByteString, to: ByteString | undefined, revision: number): number | undefined;
   /** The pair at `revision`, for prev_kv; `undefined` if there was none or it is compacted. */
   at(key: ByteString, revision: number): KeyValue | undefined;
+}
+
+export interface SparseQuery {
+  readonly from: ByteString;
+  /** `undefined` for the end of the key space. */
+  readonly to: ByteString | undefined;
+  /** The first revision; not below compactRevision. */
+  readonly since: number;
+  /** Counts deleted keys too. */
+  readonly keysMax: number;
+  readonly eventsMax: number;
+  readonly bytesMax: number;
 }

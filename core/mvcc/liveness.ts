@@ -43,6 +43,11 @@ export class Liveness {
     this.#deltas = [];
   }
 
+  /** Whether more than `count` of the remembered changes came after `main`. */
+  hasMoreSince(main: number, count: number): boolean {
+    return count < this.#mains.length && this.#mains[this.#mains.length - 1 - count]! > main;
+  }
+
   /** The growth of the number of living keys in [from, to) since `main`; `undefined` when that is too long ago. */
   growthSince(main: number, from: ByteString, to: ByteString | undefined): number | undefined {
     if (main < this.#since) return undefined;

@@ -10,7 +10,7 @@ import { Authors } from './authors.ts';
 import type { Backend } from './backend.ts';
 import { readChildren } from './children.ts';
 import { Compaction } from './compaction.ts';
-import { readEvents } from './history.ts';
+import { readEvents, readSparseEvents } from './history.ts';
 import { KeySpace } from './key-space.ts';
 import { type HashRule, KvHash } from './kv-hash.ts';
 import type {
@@ -29,6 +29,7 @@ import type {
   ReadRefusal,
   RevisionEvents,
   SliceLimits,
+  SparseQuery,
   StoreBytes,
 } from './kv-store.ts';
 import { type ChangesQuery, NewestChanges } from './newest-changes.ts';
@@ -183,6 +184,12 @@ export class MvccStore implements KvStore {
     this.#assertIdle();
     assert(fromRevision >= this.#view.compacted, 'the events asked for are compacted');
     return readEvents(this.#backend, this.#view.current, fromRevision, revisionsMax, wanted);
+  }
+
+  sparseEvents(query: SparseQuery): Event[] | undefined {
+    this.#assertIdle();
+    assert(query.since >= this.#view.compacted, 'the events asked for are compacted');
+    return readSparseEvents(this.#view, query);
   }
 
   at(key: ByteString, revision: number): KeyValue | undefined {

@@ -138,3 +138,9 @@ export function fromBase64(text: string): Uint8Array | undefined {
   const octets = Buffer.from(unpadded, 'base64');
   return viewBytes(octets, 0, octets.length);
 }
+
+/** The exclusive end of a request's range; `undefined` for the end of the key space. */
+export function exclusiveEnd(key: ByteString, rangeEnd: ByteString): ByteString | undefined {
+  if (rangeEnd === '\0') return undefined;
+  return rangeEnd === '' ? `${key}\0` : rangeEnd;
+}

@@ -3,11 +3,14 @@
  * watchers within it. Slices alternate between the watcher furthest behind, so that none is left behind for ever, and
  * the one closest to the present, so that a watcher that missed little need not wait for one that missed much. Nothing
  * is sent to a blocked stream.
+ *
+ * A watcher whose keys have rarely changed skips that scan and gets its events through the key index. Otherwise every
+ * client that returns from an outage would cost a scan of the changes of all others.
  */
 
 import type { KvStore, RevisionEvents } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
-import type { ByteString } from '../util/bytes.ts';
+import { type ByteString, exclusiveEnd } from '../util/bytes.ts';
 import { Delivery } from './delivery.ts';
 import type { WatchLimits } from './limits.ts';
 import { eventBytes } from './responses.ts';
@@ -18,9 +21,13 @@ import { WatcherIndex } from './watcher-index.ts';
 const FIRST_SLICE_REVISIONS = 64;
 /** Bytes of events that cost as much as one more event. */
 const BYTES_PER_COST = 1024;
+/** Keys of the index that cost as much as one event. */
+const KEYS_PER_COST = 64;
+/** The index is used if it saves at least this factor, because watchers share a scan but not a lookup. */
+const REVISIONS_PER_EVENT_MIN = 4;
 
 /** The source of past revisions. */
-type History = Pick<KvStore, 'revision' | 'compactRevision' | 'events' | 'at'>;
+export type History = Pick<KvStore, 'revision' | 'compactRevision' | 'events' | 'sparseEvents' | 'at'>;
 
 export class CatchUp {
   #store: History;
@@ -31,6 +38,8 @@ export class CatchUp {
   readonly #index = new WatcherIndex();
   /** Unblocked streams with a watcher that is behind. */
   readonly #ready = new Set<WatcherStream>();
+  /** Watchers for which the index has not been tried yet. */
+  readonly #untried = new Set<Watcher>();
   readonly #matched: Watcher[] = [];
   #sliceRevisions: number;
   #furthestFirst = true;
@@ -65,12 +74,14 @@ export class CatchUp {
     watcher.synced = false;
     watcher.nextRevision = revision;
     this.#index.add(watcher);
+    this.#untried.add(watcher);
     watcher.stream.unsynced.add(watcher);
     this.streamChanged(watcher.stream);
   }
 
   delete(watcher: Watcher): void {
     this.#index.delete(watcher);
+    this.#untried.delete(watcher);
     watcher.stream.unsynced.delete(watcher);
     this.streamChanged(watcher.stream);
   }
@@ -83,6 +94,12 @@ export class CatchUp {
 
   /** Advances some watchers by some revisions. Returns true if there is more to do. */
   slice(): boolean {
+    this.#cost = 0;
+    for (const watcher of this.#untried) {
+      if (this.#cost > this.#limits.sliceCostMax) return this.waiting;
+      this.#untried.delete(watcher);
+      this.#lookUp(watcher);
+    }
     const from = this.#choose();
     if (from === undefined) return this.waiting;
     const { batches, next } = this.#store.events(from, this.#sliceRevisions, this.#isWatched);
@@ -92,6 +109,24 @@ export class CatchUp {
     this.#send(this.#within(from, next), next);
     this.#adapt();
     return this.waiting;
+  }
+
+  /** Sends everything that the watcher has missed, if that is little. */
+  #lookUp(watcher: Watcher): void {
+    const { key, rangeEnd, also, stream, nextRevision: since } = watcher;
+    const { revision, compactRevision } = this.#store;
+    const { sliceCostMax } = this.#limits;
+    const eventsMax = Math.min((revision + 1 - since) / REVISIONS_PER_EVENT_MIN, sliceCostMax);
+    if (eventsMax < 1 || also !== undefined || stream.blocked || since < compactRevision) return;
+    const limits = { keysMax: eventsMax * REVISIONS_PER_EVENT_MIN, eventsMax, bytesMax: sliceCostMax * BYTES_PER_COST };
+    const events = this.#store.sparseEvents({ from: key, to: exclusiveEnd(key, rangeEnd), since, ...limits });
+    this.#cost += 1 + (rangeEnd === '' ? 0 : limits.keysMax / KEYS_PER_COST);
+    if (events === undefined) return;
+    for (const event of events) {
+      this.#cost += 1 + eventBytes(this.#delivery.take(event)) / BYTES_PER_COST;
+      if (watcher.wants(event)) this.#delivery.give(watcher);
+    }
+    this.#send([watcher], revision + 1);
   }
 
   readonly #isWatched = (key: ByteString): boolean => this.#index.has(key);

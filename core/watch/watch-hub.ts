@@ -4,10 +4,10 @@
  * memory: no events are queued for it. No event is dropped or sent twice.
  */
 
-import type { KvStore, RevisionEvents } from '../mvcc/kv-store.ts';
+import type { RevisionEvents } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { Event } from '../wire/messages.ts';
-import { CatchUp } from './catch-up.ts';
+import { CatchUp, type History } from './catch-up.ts';
 import { Delivery } from './delivery.ts';
 import { WATCH_LIMITS, type WatchLimits } from './limits.ts';
 import { type StreamHub, type WatchSink, WatchStream } from './watch-stream.ts';
@@ -15,7 +15,7 @@ import type { Watcher, WatcherStream } from './watcher.ts';
 import { WatcherIndex } from './watcher-index.ts';
 
 export interface WatchHubOptions {
-  store: Pick<KvStore, 'revision' | 'compactRevision' | 'events' | 'at'>;
+  store: History;
   /** Monotonic; only intervals matter. */
   clock: { nowMs(): number };
   /** Interval of progress notifications for idle watches that ask for them; greater than 0. */

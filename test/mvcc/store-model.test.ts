@@ -151,6 +151,16 @@ class Run {
       next = slice.next;
     }
     expect(plain(seen)).toEqual(plain([...expected].map(([revision, events]) => ({ revision, events }))));
+    const keys = [...KEYS].sort();
+    const [first, to] = [keys[from % 3]!, keys[3 + (revisionsMax % keys.length)]];
+    const events = [
+      ...this.model.events(from, (key) => key >= first && (to === undefined || key < to)).values(),
+    ].flat();
+    const query = { from: first, to, since: from, keysMax: Infinity, eventsMax: events.length, bytesMax: Infinity };
+    expect(plain(this.store.sparseEvents(query))).toEqual(plain(events));
+    for (const limit of events.length > 0 ? [{ eventsMax: events.length - 1 }, { keysMax: 0 }, { bytesMax: 0 }] : []) {
+      expect(this.store.sparseEvents({ ...query, ...limit })).toBeUndefined();
+    }
   }
 
   checkRows(): void {

@@ -2,10 +2,12 @@
  * roster.History: who changed which keys, when and why. Whoever may read a key may read that too. The index finds the
  * changes; their authors are beside the pairs.
  */
+
 import { headerAt } from '../../../core/apply/header.ts';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ChangesQuery, KeyChange } from '../../../core/mvcc/newest-changes.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { exclusiveEnd } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as h from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
@@ -67,7 +69,7 @@ function queryOf({ key, range_end: end, limit, min_revision, cursor }: h.Changes
   }
   return {
     from: key,
-    to: end === '' ? `${key}\0` : end === '\0' ? undefined : end,
+    to: exclusiveEnd(key, end),
     limit: Math.min(limit > 0 ? limit : h.CHANGES_DEFAULT, h.CHANGES_MAX),
     since: min_revision,
     before: main === undefined ? undefined : { main: Number(main), sub: Number(sub) },
