@@ -27,6 +27,8 @@ export interface Rpc<Req extends object = object, Res extends object = object> {
   readonly repeatable: boolean;
   /** Whether a learner answers: never, always, or if the request is `serializable`. */
   readonly learner: 'never' | 'always' | 'serializable';
+  /** Whether the requests of this stream overtake all others while a member is overloaded. */
+  readonly isUrgent?: boolean;
   /** The bytes that a request may add to the store. Absent: none. */
   cost?(request: Req): number;
   /** The paths of the JSON gateway, the current one first. */

@@ -112,6 +112,7 @@ export const rpcs = {
     writes: true,
     repeatable: true,
     access: { when: 'confirmed', need: (permit, { ID }, leases) => leaseWriteNeeds(permit, ID, leases), bound: true },
+    isUrgent: true,
     http: ['/v3/lease/keepalive'],
   }),
   leaseTimeToLive: rpc('/etcdserverpb.Lease/LeaseTimeToLive', m.LeaseTimeToLiveRequest, m.LeaseTimeToLiveResponse, {

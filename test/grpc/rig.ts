@@ -1,6 +1,8 @@
 /** Sends gRPC calls through the in-memory HTTP/2 client, to methods whose behaviour the test sets. */
+
 import { ANYONE } from '../../core/rpc/access.ts';
 import { rpc } from '../../core/rpc/rpc.ts';
+import { rpcs } from '../../core/rpc/table.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../core/wire/messages.ts';
 import type { CallContext, Method, Responder, UnaryDone } from '../../lib/grpc/call/service.ts';
@@ -71,6 +73,8 @@ export class Rig {
         },
       },
     ];
+    const { path, isUrgent } = rpcs.leaseKeepAlive;
+    methods.push({ ...methods[1]!, path, isUrgent: isUrgent === true });
     this.handler = grpcHandler(methods, {
       maxRequestBytes: MAX_REQUEST_BYTES,
       onBug: (error) => this.bugs.push(error),

@@ -2,6 +2,7 @@
  * One gRPC call on one HTTP/2 stream, with everything that unary and streaming calls share: reading messages, the
  * deadline, cancellation and the final status.
  */
+
 import { type GrpcStatus, RosterError, GrpcStatus as Status } from '../../../core/errors.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
 import type { Admission, CallContext } from '../call/service.ts';
@@ -10,6 +11,7 @@ import { PREFIX_BYTES } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
 import { type Deadlines, Timed } from './deadlines.ts';
 import { chooseDecompressor } from './decompress.ts';
+import type { RequestQueue } from './request-queue.ts';
 import { trailers, trailersOnly } from './status.ts';
 
 /** Bytes of the messages of all calls, including prefixes. */
@@ -23,6 +25,7 @@ export interface CallEnvironment {
   readonly maxRequestBytes: number;
   readonly memory: AssemblyMemory;
   readonly deadlines: Deadlines;
+  readonly queue: RequestQueue | undefined;
   readonly traffic: Traffic;
   readonly onBug: (error: unknown) => void;
 }

@@ -2,6 +2,7 @@
  * The gRPC handler for HTTP/2 streams: finds the method of a call and rejects invalid requests with grpc-go's texts.
  * call.ts handles the call itself.
  */
+
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
@@ -11,6 +12,7 @@ import type { RequestHeaders } from '../http2/header-list.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { Call, CallEnvironment, Traffic } from './call.ts';
 import { Deadlines, parseTimeout } from './deadlines.ts';
+import type { RequestQueue } from './request-queue.ts';
 import { trailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';
@@ -23,6 +25,8 @@ export interface GrpcOptions {
   readonly maxRequestBytes: number;
   /** See {@link ASSEMBLY_BYTES_MAX}. */
   readonly assemblyBytesMax?: number;
+  /** Without it, every request is handled as it arrives. */
+  readonly queue?: RequestQueue;
   /**
    * A method has thrown something other than a RosterError, which is a bug. The call has been answered with INTERNAL,
    * except after an AssertionError: then `onBug` must stop the process.
@@ -54,6 +58,7 @@ export function grpcHandler(methods: readonly Method[], options: GrpcOptions): G
     maxRequestBytes: options.maxRequestBytes,
     memory: new AssemblyMemory(options.assemblyBytesMax ?? ASSEMBLY_BYTES_MAX),
     deadlines: new Deadlines(),
+    queue: options.queue,
     traffic: { received: 0, sent: 0 },
     onBug: options.onBug,
   };

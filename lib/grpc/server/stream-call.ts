@@ -48,6 +48,7 @@ export class StreamCall extends Call {
   readonly requests = new RequestGate();
   readonly #unreadResponses = this.requests.hold();
   readonly #turnOver = this.requests.hold();
+  readonly #queued = this.requests.hold();
   readonly #held = new HeldBytes();
   #handler: StreamHandler<object> | undefined;
   #messages = 0;
@@ -84,8 +85,16 @@ export class StreamCall extends Call {
       return;
     }
     this.#messagesOfTurn = 0;
+    if (this.requests.open) this.#queueIfOverloaded();
     const at = this.#held.empty && this.requests.open ? this.#readMessages(bytes, start, end) : start;
     if (at < end && !this.over) this.#held.add(bytes, at, end);
+  }
+
+  #queueIfOverloaded(): void {
+    const { queue } = this.environment;
+    if (queue === undefined || this.#method.isUrgent || queue.admit()) return;
+    this.#queued.set(true);
+    queue.add(() => this.#queued.set(false));
   }
 
   override end(): void {

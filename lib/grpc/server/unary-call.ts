@@ -47,8 +47,22 @@ export class UnaryCall extends Call {
       this.fail(status, message);
       return;
     }
+    const { queue } = this.environment;
+    if (queue === undefined || queue.admit()) this.#handle(bytes, this.#start, this.#end);
+    else {
+      // A view would keep the whole chunk in memory.
+      const copy = Buffer.from(bytes.subarray(this.#start, this.#end));
+      this.#bytes = copy;
+      queue.add(() => {
+        if (this.remainingMs <= 0) this.expire();
+        if (!this.over) this.#handle(copy, 0, copy.length);
+      }, copy.length);
+    }
+  }
+
+  #handle(bytes: Uint8Array, start: number, end: number): void {
     try {
-      const request = decodeRequest(this.#method.request, bytes, this.#start, this.#end);
+      const request = decodeRequest(this.#method.request, bytes, start, end);
       this.#method.handle(this, request, (result) => this.#answer(result));
     } catch (error) {
       if (error instanceof RosterError) this.fail(error.status, error.message);

@@ -2,6 +2,7 @@
  * Listeners for clients: one per client URL, each of which serves gRPC, the JSON gateway and plain HTTP on one port.
  * Opens and closes the sockets; the handlers are passed in.
  */
+
 import { createServer, type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
 import { getRequestListener } from '@hono/node-server';
@@ -15,6 +16,7 @@ import { HTTP2_DEFAULTS } from '../../../lib/grpc/http2/limits.ts';
 import type { ConnectionTotals } from '../../../lib/grpc/http2/sender.ts';
 import type { Http2Stream } from '../../../lib/grpc/http2/stream.ts';
 import type { Traffic } from '../../../lib/grpc/server/call.ts';
+import { RequestQueue } from '../../../lib/grpc/server/request-queue.ts';
 import { type GrpcHandler, grpcHandler, isGrpc } from '../../../lib/grpc/server/server.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
@@ -97,6 +99,7 @@ export class ClientListeners {
   readonly #listening = new Listening();
   readonly #totals: ConnectionTotals;
   readonly #refusals: RefusalLog;
+  readonly #requests = new RequestQueue();
   #urls: string[] = [];
 
   constructor({ flags, tls, methods, log }: ClientListenersOptions) {
@@ -113,6 +116,7 @@ export class ClientListeners {
     this.#refusals = new RefusalLog(log, 'client');
     this.#grpc = grpcHandler(methods, {
       maxRequestBytes: flags['max-request-bytes'] + GRPC_OVERHEAD_BYTES,
+      queue: this.#requests,
       onBug: (error) => {
         // A failed assertion means that the state may be wrong, so the process must stop before it does harm.
         if (error instanceof AssertionError) throw error;
@@ -192,6 +196,7 @@ export class ClientListeners {
     const secure = isSecureUrl(url);
     return createListener({
       ...(secure ? { tls: this.#tls } : {}),
+      ...(endpoint.grpc && { requests: this.#requests }),
       onRefused: (refusal) => this.#refusals.add(refusal),
       http2: {
         onStream: (stream) => this.#onStream(stream, secure, endpoint),

@@ -3,7 +3,7 @@
  * have to wait for a read of all keys.
  */
 import { isPlain, readLimit } from '../../../core/apply/range.ts';
-import { RosterError } from '../../../core/errors.ts';
+import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import { collectRange } from './collected-range.ts';
@@ -31,6 +31,7 @@ export function rangeCall(
   };
   const permittedRead = (error?: RosterError) => {
     if (error !== undefined) done(error);
+    else if (call.cancelled) done(rosterError('Canceled'));
     else permitted(context, call, request, read);
   };
   if (request.serializable) permittedRead();

@@ -2,6 +2,7 @@
  * One port for HTTP/2 and HTTP/1.1, with or without TLS. ALPN or the first bytes determine the protocol of a
  * connection, which is then passed to an {@link Http2Connection} or to `onHttp1`.
  */
+
 import { type AddressInfo, createServer as createNetServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
@@ -11,6 +12,7 @@ import { CLIENT_PREFACE } from '../../../lib/grpc/http2/frames.ts';
 import type { Refusal } from '../tls/refusals.ts';
 import type { Tls } from '../tls/tls.ts';
 import { createTlsServer } from '../tls/tls-server.ts';
+import { HandshakeQueue, type RequestBacklog } from './handshake-queue.ts';
 
 export interface ListenerLimits {
   /** Open sockets of any kind; further ones are closed as soon as they are accepted. */
@@ -44,6 +46,8 @@ export interface ListenerOptions {
   readonly tls?: Tls | undefined;
   /** With TLS: called when a client is refused. */
   readonly onRefused?: (refusal: Refusal) => void;
+  /** With TLS: handshakes wait behind these requests. */
+  readonly requests?: RequestBacklog;
   readonly http2: Http2Options;
   /** Called for each HTTP/1.1 connection, with all of its bytes unread: for `httpServer.emit('connection', socket)`. */
   readonly onHttp1: (socket: Duplex) => void;
@@ -95,7 +99,7 @@ class PortListener implements Listener {
       this.server = createNetServer({ noDelay: true }, (socket) => this.#sniff(socket));
     } else {
       const { tls, onRefused = () => {} } = options;
-      this.server = createTlsServer({
+      const secure = createTlsServer({
         tls,
         limits: {
           handshakeTimeoutMs: this.#limits.tlsHandshakeTimeoutMs,
@@ -109,6 +113,9 @@ class PortListener implements Listener {
         },
         onRefused,
       });
+      const handshakes = new HandshakeQueue((socket) => secure.emit('connection', socket), options.requests);
+      this.server = createNetServer({ noDelay: true }, (socket) => handshakes.add(socket));
+      this.server.once('close', () => secure.close());
     }
     // The raw sockets: with TLS they exist before the handshake ends, and even if it fails.
     this.server.prependListener('connection', (socket: Socket) => this.#accepted(socket));

@@ -1,0 +1,88 @@
+/**
+ * Orders the TLS handshakes of a connection storm. Node accepts one connection per turn of the event loop, so on a busy
+ * member the kernel's backlog would outlast its clients' patience, and every handshake would be for one that has left.
+ *
+ * Connections are therefore accepted first, which is cheap. Handshakes begin one at a time and behind queued requests,
+ * so that connected clients finish their work. The newest goes first, because its client will wait the longest.
+ */
+import type { Socket } from 'node:net';
+
+/** gRPC clients give up after 20 s. */
+export const WAIT_MS_MAX = 25_000;
+/** A steady stream of connections still leaves one handshake for this many. */
+export const ACCEPTS_PER_HANDSHAKE_MAX = 8;
+/** A socket is no longer read after this much, which is more than any ClientHello. */
+const EARLY_BYTES_MAX = 16 * 1024;
+
+/** See lib/grpc/server/request-queue.ts. */
+export interface RequestBacklog {
+  admit(): boolean;
+  add(run: () => void): void;
+}
+
+export class HandshakeQueue {
+  readonly #begin: (socket: Socket) => void;
+  readonly #requests: RequestBacklog | undefined;
+  /** Oldest first. The listener's connection limit bounds it. */
+  readonly #waiting: (() => void)[] = [];
+  #isScheduled = false;
+  /** Since the latest handshake began: in all, and up to the previous turn. */
+  #accepts = 0;
+  #earlierAccepts = 0;
+
+  /** `begin` gets each socket with all of its bytes unread. */
+  constructor(begin: (socket: Socket) => void, requests?: RequestBacklog) {
+    this.#begin = begin;
+    this.#requests = requests;
+  }
+
+  add(socket: Socket): void {
+    if (socket.destroyed) return;
+    const timer = setTimeout(() => socket.destroy(), WAIT_MS_MAX);
+    // Only a socket that is being read reports that its client has left.
+    let early = Buffer.alloc(0);
+    const onData = (chunk: Buffer): void => {
+      early = Buffer.concat([early, chunk]);
+      if (early.length > EARLY_BYTES_MAX) socket.pause();
+    };
+    const leave = (): void => {
+      clearTimeout(timer);
+      socket.off('data', onData).off('close', leave);
+      this.#waiting.splice(this.#waiting.lastIndexOf(begin), 1);
+    };
+    const begin = (): void => {
+      leave();
+      if (!socket.readable) socket.destroy();
+      else {
+        socket.pause().unshift(early);
+        this.#begin(socket);
+      }
+    };
+    socket.on('data', onData).on('close', leave).resume();
+    this.#waiting.push(begin);
+    this.#accepts++;
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.length === 0) return;
+    this.#isScheduled = true;
+    setImmediate(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    const isAccepting = this.#accepts > this.#earlierAccepts && this.#accepts < ACCEPTS_PER_HANDSHAKE_MAX;
+    this.#earlierAccepts = this.#accepts;
+    if (isAccepting) setImmediate(this.#endTurn);
+    else if (this.#requests?.admit() === false) this.#requests.add(this.#beginNewest);
+    else this.#beginNewest();
+  };
+
+  readonly #beginNewest = (): void => {
+    this.#isScheduled = false;
+    this.#accepts = 0;
+    this.#earlierAccepts = 0;
+    this.#waiting.at(-1)?.();
+    this.#schedule();
+  };
+}
