@@ -1,7 +1,9 @@
 /** The endpoints of a client, and the one in use. A connected endpoint is used until a caller reports a failure. */
+
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import { Backoff, sleep } from '../lib/host/wait.ts';
 import { type ConnectionOptions, cancelled, Endpoint } from './endpoint.ts';
+import type { DialRace } from './grpc/channel.ts';
 import { type Credentials, Login } from './login.ts';
 import type { TlsOptions } from './tls.ts';
 
@@ -9,6 +11,19 @@ import type { TlsOptions } from './tls.ts';
 const LOGIN_MS_MAX = 60_000;
 /** Limit on the endpoints, more than the members of any cluster. */
 export const ENDPOINTS_MAX = 64;
+
+class Race {
+  winner: Endpoint | undefined;
+  readonly #over = new AbortController();
+
+  enter(endpoint: Endpoint): DialRace {
+    const win = (): void => {
+      this.winner ??= endpoint;
+      this.#over.abort();
+    };
+    return { signal: this.#over.signal, win };
+  }
+}
 
 export class EndpointSet {
   readonly #endpoints: readonly Endpoint[];
@@ -18,6 +33,8 @@ export class EndpointSet {
   /** The credentials, shared by all endpoints. */
   readonly login: Login;
   #current = 0;
+  /** A slow attempt to connect continues while the next endpoint is tried. */
+  #race = new Race();
   #closed = false;
 
   constructor(
@@ -66,17 +83,19 @@ export class EndpointSet {
   ): Promise<Endpoint> {
     const candidates = only === undefined ? this.#endpoints : [only];
     const first = only === undefined ? this.#current : 0;
+    if (this.#race.winner !== undefined) this.#race = new Race();
+    const race = only === undefined ? this.#race : undefined;
     const backoff = new Backoff();
     for (;;) {
       for (let i = 0; i < candidates.length; i++) {
-        const index = (first + i) % candidates.length;
-        const endpoint = candidates[index]!;
+        const next = candidates[(first + i) % candidates.length]!;
         const share = (deadline - Date.now()) / (candidates.length - i);
-        const connected = await endpoint.connect(Date.now() + share, signal);
+        const isConnected = !race?.winner && (await next.connect(Date.now() + share, signal, race?.enter(next)));
+        const endpoint = isConnected ? next : race?.winner;
         if (this.#closed) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
         if (signal?.aborted) throw cancelled(signal);
-        if (connected) {
-          if (only === undefined) this.#current = index;
+        if (endpoint !== undefined) {
+          if (only === undefined) this.#current = candidates.indexOf(endpoint);
           try {
             await this.login.on(endpoint, callDeadline, signal);
           } catch (error) {

@@ -8,7 +8,7 @@ import { decode, encode } from '../core/wire/binary.ts';
 import { onAbort } from '../lib/host/wait.ts';
 import { type Address, parseEndpoint, socketAddress } from './address.ts';
 import { whyNotConnected } from './connection-probe.ts';
-import { Channel, type Request } from './grpc/channel.ts';
+import { Channel, type DialRace, type Request } from './grpc/channel.ts';
 import { GrpcError } from './grpc/grpc-error.ts';
 import { MessageStream } from './grpc/message-stream.ts';
 import type { ResponseBudget } from './grpc/response-budget.ts';
@@ -101,8 +101,8 @@ export class Endpoint {
   /**
    * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
    */
-  connect(deadline: number, signal?: AbortSignal): Promise<boolean> {
-    return this.#channel.connect(deadline, signal);
+  connect(deadline: number, signal?: AbortSignal, race?: DialRace): Promise<boolean> {
+    return this.#channel.connect(deadline, signal, race);
   }
 
   /** Returns the reason why there is no connection, as a sentence, by `deadline` (epoch, ms) or shortly after. */

@@ -110,13 +110,12 @@ export class Call {
   #limit(deadline = Number.POSITIVE_INFINITY): NodeJS.Timeout | undefined {
     const started = Date.now();
     if (deadline - started > TIMER_MS_MAX) return undefined;
-    return setTimeout(
-      () => {
-        const text = `no response within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
-        this.#abort(new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text));
-      },
-      Math.max(0, deadline - started),
-    );
+    const expire = (): void => {
+      const text = `no response within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
+      this.#abort(new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text));
+    };
+    // After a stall of this process, timers run before the sockets are read.
+    return setTimeout(() => setImmediate(expire), Math.max(0, deadline - started));
   }
 
   /** Ends the call from this side. */

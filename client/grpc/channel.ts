@@ -27,6 +27,12 @@ export interface Request {
   readonly deadline?: number | undefined;
 }
 
+/** Attempts to connect to several servers. The first to succeed ends the others, which spares their handshakes. */
+export interface DialRace {
+  readonly signal: AbortSignal;
+  win(): void;
+}
+
 /** Detects a peer that has disappeared within 15 s. etcd rejects pings more frequent than every 5 s. */
 const KEEPALIVE: Keepalive = { timeMs: 10_000, timeoutMs: 5_000 };
 /** The pause after a failed attempt to connect, doubled with each further one. */
@@ -58,12 +64,12 @@ export class Channel {
    * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
    * Shortly after a failed attempt, it returns false at once.
    */
-  async connect(deadline: number, signal?: AbortSignal): Promise<boolean> {
+  async connect(deadline: number, signal?: AbortSignal, race?: DialRace): Promise<boolean> {
     if (this.#connection !== undefined) return true;
     if (this.#life.signal.aborted || signal?.aborted || Date.now() >= deadline) return false;
     if (this.#attempt === undefined) {
       if (performance.now() < this.#nextAttemptMs) return false;
-      this.#attempt = this.#dial().finally(() => {
+      this.#attempt = this.#dial(race).finally(() => {
         this.#attempt = undefined;
       });
     }
@@ -151,10 +157,11 @@ export class Channel {
     this.#connection = undefined;
   }
 
-  async #dial(): Promise<boolean> {
+  async #dial(race: DialRace | undefined): Promise<boolean> {
     const keepalive = { ...KEEPALIVE, ...this.#options.keepalive };
     const attempt = new AbortController();
     const forget = onAbort(this.#life.signal, () => attempt.abort());
+    const leaveRace = onAbort(race?.signal, () => attempt.abort());
     const timer = setTimeout(() => attempt.abort(), CONNECT_MS_MAX).unref();
     try {
       const connection = await openConnection(this.#options, keepalive, attempt.signal);
@@ -168,8 +175,11 @@ export class Channel {
       connection.onLost = () => {
         if (this.#connection === connection) this.#connection = undefined;
       };
+      leaveRace();
+      race?.win();
       return true;
     } catch (error) {
+      if (race?.signal.aborted) return false;
       this.reason = reasonOf(error as Error);
       this.#nextAttemptMs = performance.now() + this.#pauseMs * (0.8 + Math.random() * 0.4);
       this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
@@ -177,6 +187,7 @@ export class Channel {
     } finally {
       clearTimeout(timer);
       forget();
+      leaveRace();
     }
   }
 }
