@@ -27,7 +27,8 @@ const help = `npm run bench -- fleet [options]
   --verbose           also print raw figures and a sample of the agents' warnings
 
 Requires root, unshare, ip and iptables. A phase's time ends when every key is in
-the store and every agent is current. Its counts include the following 20 s.`;
+the store and every agent is current. Its counts include the following 20 s, and
+cover at least a minute.`;
 
 const SITE_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
 const SANDBOX = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');
@@ -40,6 +41,7 @@ const COLUMNS: Readonly<Record<string, (outcome: Outcome) => string | number>> =
   'store CPU s': ({ storeCpuSeconds }) => short(storeCpuSeconds),
   'agent CPU s': ({ agentCpuSeconds }) => short(agentCpuSeconds),
   'keys written': ({ writtenKeys }) => writtenKeys,
+  'keys lost': ({ deletedKeys }) => deletedKeys,
   'expired leases': ({ expiredLeases }) => expiredLeases,
   elections: ({ elections }) => elections,
   reloads: ({ reloads }) => reloads,

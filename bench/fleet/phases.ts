@@ -20,6 +20,8 @@ const CHANGE_INTERVAL_MS = 300;
 const ROLLING_SHARE = 0.02;
 /** Long enough for a lease to expire. */
 const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
+/** Counts include idle traffic, so fleets of different sizes are compared over the same time. */
+const WINDOW_MS_MIN = 60_000;
 const TIMED_HASHES = 10;
 
 export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> = {
@@ -96,7 +98,7 @@ async function recover(site: Site, work: () => Promise<void>): Promise<Outcome> 
     const startMs = performance.now();
     await work();
     seconds = (performance.now() - startMs) / 1_000;
-    await sleep(PAST_TTL_MS);
+    await sleep(Math.max(PAST_TTL_MS, WINDOW_MS_MIN - seconds * 1_000));
   });
   return { ...figures, seconds };
 }

@@ -1,5 +1,7 @@
 /** A process that runs a part of the fleet's hosts, and takes commands from `shards.ts`. */
+
 import { readFileSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { AGENT_ENDPOINTS, certificateFiles } from './cluster.ts';
@@ -47,7 +49,10 @@ const commands = {
         if (index % PROGRESS_AGENTS === PROGRESS_AGENTS - 1) console.error(`  agent ${index + 1} is ready`);
       }
     };
-    await Promise.all(Array.from({ length: concurrency }, work));
+    const workers: Promise<void>[] = [];
+    // Hundreds of starts in one turn would stall this process for longer than a TTL, which no real host does.
+    for (; workers.length < concurrency; await nextTurn()) workers.push(work());
+    await Promise.all(workers);
   },
   countUnsettled: (sinceMs: number): number => indexes.filter((index) => !hosts.get(index)?.isSettled(sinceMs)).length,
   expectWeight(weight: number): void {

@@ -1,6 +1,8 @@
 /** A running cluster with its fleet, and the measurement of one phase. */
+
 import { prefixRange } from '../../client/key.ts';
 import { RosterError } from '../../core/errors.ts';
+import { FilterType } from '../../core/wire/messages.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
@@ -17,7 +19,8 @@ const POLL_MS = 500;
 const PROGRESS_MS = 10_000;
 const LAYOUTS = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
 
-type Counts = StoreCounts & Record<'seconds' | 'agentCpuSeconds' | 'reloads' | 'revisions' | 'elections', number>;
+type Counts = StoreCounts &
+  Record<'seconds' | 'agentCpuSeconds' | 'reloads' | 'revisions' | 'elections' | 'deletedKeys', number>;
 
 export interface Figures extends Counts {
   /** Instance keys that were written. */
@@ -32,6 +35,7 @@ export class Site {
   readonly shards: Shards;
   readonly #proxy: RenderedProxy;
   readonly #meter: Meter;
+  #deletedKeys = 0;
 
   private constructor(plan: Plan, cluster: Cluster, proxy: RenderedProxy) {
     this.plan = plan;
@@ -43,6 +47,7 @@ export class Site {
 
   static async start(plan: Plan): Promise<Site> {
     const site = new Site(plan, await startCluster(plan), await startProxy(plan));
+    for (const prefix of [...LAYOUTS, NODES_PREFIX]) void site.#countDeletions(prefix);
     await site.shards.ask('takeWarnings');
     return site;
   }
@@ -83,6 +88,14 @@ export class Site {
     await Promise.all(this.cluster.members.map((member) => member.end('SIGTERM')));
   }
 
+  /** Tells a lost lease from one that expires empty, after a restart or because its grant timed out. */
+  async #countDeletions(prefix: string): Promise<void> {
+    for await (const item of this.cluster.client.watch(prefix, { prefix: true, filters: [FilterType.values.NOPUT] })) {
+      if (item.kind === 'compacted') throw new Error(`missed deletions below ${prefix}`);
+      if (item.kind === 'events') this.#deletedKeys += item.events.length;
+    }
+  }
+
   async #countKeys(...others: string[]): Promise<number> {
     const ranges = [...LAYOUTS, NODES_PREFIX, ...others].map(prefixRange);
     const responses = await Promise.all(
@@ -98,6 +111,7 @@ export class Site {
       seconds: performance.now() / 1_000,
       agentCpuSeconds: await totalCpuSeconds(this.shards.pids),
       reloads: await this.#proxy.countReloads(),
+      deletedKeys: this.#deletedKeys,
       revisions: header!.revision,
       elections: header!.raft_term,
     };

@@ -1,3 +1,4 @@
+import { getPriority, setPriority } from 'node:os';
 import { sleep } from '../../lib/host/wait.ts';
 import { totalCpuSeconds } from './meter.ts';
 
@@ -21,5 +22,9 @@ export async function throttled(pids: readonly number[], cores: number, work: ()
     }
     signal('SIGCONT');
   };
+  // Otherwise the agents delay this process, and the members get less than their share.
+  const priority = getPriority();
+  setPriority(-20);
   await Promise.all([limit(), work().finally(() => done.abort())]);
+  setPriority(priority);
 }
