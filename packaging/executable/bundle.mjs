@@ -25,7 +25,8 @@ export async function bundlePrograms() {
   const inventory = new Inventory();
   const add = async (input, names = {}, external = [], plugins = []) => {
     const bundle = await bundleFor(input, external, [...plugins, inventory.plugin()]);
-    const { output } = await bundle.generate({ format: 'cjs', ...names });
+    // The loader provides only `require`.
+    const { output } = await bundle.generate({ format: 'cjs', dynamicImportInCjs: false, ...names });
     for (const { fileName, code } of output) texts.set(fileName, code);
   };
   const names = { chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } };

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { Workshop } from '../confd/workshop.ts';
+import { findExecutable } from '../support/executable.ts';
 import { Contained, requireNamespaces } from '../support/namespaces.ts';
 import { rosterMain } from '../support/roster.ts';
 
@@ -15,10 +16,15 @@ function zombies(name: string): number {
   }).length;
 }
 
-describe('the renderer as process 1 of a container', () => {
+const executable = findExecutable();
+
+describe.each([
+  ['Node.js', [process.execPath, rosterMain]],
+  ['the executable', executable === undefined ? [] : [executable]],
+])('the renderer as process 1 of a container, run by %s', (_, program) => {
   const shop = new Workshop();
 
-  it('reaps the daemons that reload commands leave behind', async (context) => {
+  it.skipIf(program.length === 0)('reaps the daemons that reload commands leave behind', async (context) => {
     requireNamespaces(context, 'pid');
     await shop.put({ '/app/a': '0' });
     await shop.template('x', '{{getv "/app/a"}}');
@@ -28,8 +34,8 @@ describe('the renderer as process 1 of a container', () => {
       'x',
       `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\nreload_cmd = "ln -sf /bin/sleep OUT/${daemon}; (setsid OUT/${daemon} 0.1 > /dev/null 2>&1 &); echo r >> OUT/log"`,
     );
-    const command = [rosterMain, 'confd', '--watch', '--confdir', shop.folder, '--node', shop.endpoint];
-    const renderer = new Contained(['pid'], [process.execPath, ...command]);
+    const command = ['confd', '--watch', '--confdir', shop.folder, '--node', shop.endpoint];
+    const renderer = new Contained(['pid'], [...program, ...command]);
     try {
       for (let i = 1; i <= 3; i++) {
         await expect.poll(() => shop.lines('log').length, { message: renderer.output }).toBeGreaterThanOrEqual(i);
