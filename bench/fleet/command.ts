@@ -28,7 +28,7 @@ const help = `npm run bench -- fleet [options]
 
 Requires root, unshare, ip and iptables. A phase's time ends when every key is in
 the store and every agent is current. Its counts include the following 20 s, and
-cover at least a minute.`;
+cover at least 80 s.`;
 
 const SITE_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
 const SANDBOX = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');

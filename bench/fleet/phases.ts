@@ -21,7 +21,7 @@ const ROLLING_SHARE = 0.02;
 /** Long enough for a lease to expire. */
 const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
 /** Counts include idle traffic, so fleets of different sizes are compared over the same time. */
-const WINDOW_MS_MIN = 60_000;
+const WINDOW_MS_MIN = 80_000;
 const TIMED_HASHES = 10;
 
 export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> = {

@@ -3,6 +3,7 @@
  * the leader only, in memory. Keys are deleted by core/apply. A lease never expires early: in doubt, its holder gets
  * more time.
  */
+
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import type { KeyLeases } from '../mvcc/kv-store.ts';
@@ -12,6 +13,7 @@ import { Heap, NOT_IN_HEAP } from '../util/heap.ts';
 import type { LeaseCheckpoint } from '../wire/stored.ts';
 import { CHECKPOINT_INTERVAL_MS, Checkpoints } from './checkpoints.ts';
 import { leaseKey, leaseValue, readLease } from './lease-record.ts';
+import { ReconnectGrace } from './reconnect-grace.ts';
 import { spreadExpiries } from './spread.ts';
 
 /** etcd's limit: about 285 years. */
@@ -63,7 +65,9 @@ class Lease {
   readonly keys = new Set<ByteString>();
   /** Expiry time on the leader's clock; Infinity on followers. */
   expiresAtMs = Number.POSITIVE_INFINITY;
-  /** When to examine the lease next: not after `expiresAtMs` until it has expired, then after each retry interval. */
+  /** Whether the lease is older than this node's leadership, and has not been renewed since. */
+  isInherited = false;
+  /** When to examine the lease next: not after its expiry until it has expired, then after each retry interval. */
   dueMs = Number.POSITIVE_INFINITY;
   heapIndex = NOT_IN_HEAP;
 
@@ -89,6 +93,7 @@ export class Lessor implements KeyLeases {
   readonly #due = new Heap<Lease>((a, b) => a.dueMs < b.dueMs);
   readonly #checkpoints: Checkpoints<Lease>;
   #primary = false;
+  #grace = new ReconnectGrace();
 
   constructor(options: LessorOptions) {
     this.#backend = options.backend;
@@ -152,7 +157,9 @@ export class Lessor implements KeyLeases {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
     const now = this.#clock.nowMs();
-    if (lease.expiresAtMs <= now) return undefined;
+    if (this.#expiryMs(lease) <= now) return undefined;
+    if (lease.isInherited) this.#grace.noteFirstRenewal(now);
+    lease.isInherited = false;
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
     // Usually keeps the lease's place in the queue: examining it too early costs less than moving it at every renewal.
     // After a change of leader, the full time may end before the extended one.
@@ -201,7 +208,7 @@ export class Lessor implements KeyLeases {
 
   #remainingSeconds(lease: Lease): number {
     if (!this.#primary) return lease.startSeconds;
-    const seconds = wholeSeconds(lease.expiresAtMs - this.#clock.nowMs());
+    const seconds = wholeSeconds(this.#expiryMs(lease) - this.#clock.nowMs());
     const guaranteed = this.#checkpoints.guaranteedSeconds(lease);
     return guaranteed < lease.ttlSeconds ? Math.min(seconds, guaranteed) : seconds;
   }
@@ -245,8 +252,10 @@ export class Lessor implements KeyLeases {
   setPrimary(primary: boolean, extraMs = 0): void {
     if (!primary && !this.#primary) return;
     this.#primary = primary;
+    this.#grace = new ReconnectGrace();
     const now = this.#clock.nowMs();
     for (const lease of this.#leases.values()) {
+      lease.isInherited = primary;
       lease.expiresAtMs = primary ? now + lease.startSeconds * 1000 + extraMs : Number.POSITIVE_INFINITY;
     }
     if (primary) spreadExpiries([...this.#leases.values()].sort(byExpiry));
@@ -271,7 +280,8 @@ export class Lessor implements KeyLeases {
     for (let looked = 0; looked < EXPIRY_SCAN_MAX && ids.length < limit; looked++) {
       const lease = this.#due.peek();
       if (lease === undefined || lease.dueMs > now) break;
-      if (lease.expiresAtMs > now) lease.dueMs = lease.expiresAtMs;
+      const expiryMs = this.#expiryMs(lease);
+      if (expiryMs > now) lease.dueMs = expiryMs;
       else {
         ids.push(lease.id);
         lease.dueMs = now + this.#retryIntervalMs;
@@ -279,6 +289,10 @@ export class Lessor implements KeyLeases {
       this.#due.update(lease);
     }
     return ids;
+  }
+
+  #expiryMs({ expiresAtMs, ttlSeconds, isInherited }: Lease): number {
+    return isInherited ? this.#grace.postpone(expiresAtMs, ttlSeconds) : expiresAtMs;
   }
 
   // ---- restart
