@@ -41,8 +41,9 @@ import { StateFile } from './state/state-file.ts';
 import { entriesOf, faultReporter } from './write/entries.ts';
 import { EtcdRegistry, type StoreClient } from './write/etcd-registry.ts';
 import { type Layout, parseLayout } from './write/layouts.ts';
-import { Reconciler, type RemoteInput, type WriteStatus } from './write/reconcile.ts';
+import { Reconciler, type RemoteInput } from './write/reconcile.ts';
 import type { Registry } from './write/registry.ts';
+import { flush, type Writer, type WriteStatus, type WriteTarget } from './write/writer.ts';
 
 export const AGENT_DEFAULTS = {
   layouts: ['address'],
@@ -180,14 +181,18 @@ export type AgentStore =
   | { readonly client: StoreClient & MarkerClient }
   | { readonly registry: Registry; readonly records?: boolean; readonly markers?: MarkerClient | undefined };
 
+export interface AgentParts {
+  readonly log?: Logger;
+  readonly reporter?: NodeReporter | undefined;
+  /** Makes the agent one of several replicas. Returns a writer that runs a reconciler whenever this replica leads. */
+  readonly replicate?: ((createReconciler: (target: WriteTarget) => Reconciler) => Writer) | undefined;
+}
+
 /**
  * Starts an agent. Resolves as soon as it runs. It retries for as long as the store or the engine is unavailable.
  * The agent starts and closes `reporter`.
  */
-export async function startAgent(
-  options: AgentOptions,
-  parts: AgentStore & { readonly log?: Logger; readonly reporter?: NodeReporter | undefined },
-): Promise<RunningAgent> {
+export async function startAgent(options: AgentOptions, parts: AgentStore & AgentParts): Promise<RunningAgent> {
   const log = parts.log ?? silentLogger;
   const layouts = options.layouts ?? AGENT_DEFAULTS.layouts.map(parseLayout);
   const callTimeoutMs = options.callTimeoutMs ?? AGENT_DEFAULTS.callTimeoutMs;
@@ -201,63 +206,71 @@ export async function startAgent(
   let overrideSource: RemoteInput | undefined;
   let onChange = (): void => {};
   const registry = 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client);
-  const gathered = gatherServices(options, log, () => onChange(), createUsableFinder(registry, layouts));
+  const isReplica = parts.replicate !== undefined;
+  // Replicas have different histories, so flap damping would make a failover change the list.
+  const findUsable = isReplica ? undefined : createUsableFinder(registry, layouts);
+  const gathered = gatherServices(options, log, () => onChange(), findUsable);
   const { state } = gathered;
   const permittedServices = (): ReadonlyMap<string, Service> => {
-    const { denials } = reconciler.status;
+    const { denials } = writer.status;
     return denials.size === 0
       ? state.services()
       : new Map([...state.services()].filter(([, { name }]) => !denials.has(name)));
   };
-  const reconciler = new Reconciler(
-    {
-      layouts,
-      hostname: options.hostname,
-      ttlSeconds,
-      coalesceMs: options.coalesceMs ?? AGENT_DEFAULTS.coalesceMs,
-      verifyMs: options.verifyMs ?? AGENT_DEFAULTS.verifyMs,
-      callTimeoutMs,
-      sweepUnleased: options.sweepUnleased ?? options.docker !== undefined,
-      scansAll: options.scansAll,
-      inheritedLeases,
-    },
-    {
-      registry,
-      log,
-      desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
-      remoteInput: () => overrideSource,
-      complete: () => known && state.complete,
-      onChange: options.onChange,
-      records: withRecords ? new Reports(options.hostname, () => permittedServices().values(), log) : undefined,
-      markers: markerClient && {
-        client: markerClient,
-        writer: options.markerWriter ?? options.hostname,
-        isTransient: options.isTransient,
+  const createReconciler = (target: WriteTarget): Reconciler =>
+    new Reconciler(
+      {
+        layouts,
+        hostname: options.hostname,
+        ttlSeconds,
+        coalesceMs: options.coalesceMs ?? AGENT_DEFAULTS.coalesceMs,
+        verifyMs: options.verifyMs ?? AGENT_DEFAULTS.verifyMs,
+        callTimeoutMs,
+        sweepUnleased: options.sweepUnleased ?? options.docker !== undefined,
+        scansAll: options.scansAll,
+        inheritedLeases: target.inheritedLeases,
+        adoptsLeases: isReplica,
       },
-    },
-  );
+      {
+        registry: target.registry,
+        log,
+        desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
+        remoteInput: () => overrideSource,
+        complete: () => known && state.complete,
+        onChange: options.onChange,
+        records: withRecords ? new Reports(options.hostname, () => permittedServices().values(), log) : undefined,
+        markers: target.markerClient && {
+          client: target.markerClient,
+          writer: options.markerWriter ?? options.hostname,
+          isTransient: options.isTransient,
+          adoptsInstances: isReplica,
+        },
+      },
+    );
+  const writer = parts.replicate?.(createReconciler) ?? createReconciler({ registry, markerClient, inheritedLeases });
   let counts: Record<string, number> | undefined;
-  parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
+  // The instances of a replica are on other nodes, and are not lost with it.
+  if (!isReplica) parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
   const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
   const node = new LocalNode(options.hostname, fixed, () => ownAddress(options));
   node.setChecks(state.hostChecks);
   onChange = () => {
     counts = undefined;
     node.setChecks(state.hostChecks);
-    reconciler.trigger();
+    writer.trigger();
   };
   // The keys of a previous run must be taken over before they expire.
   const gatherMs = Math.min(options.gatherMs ?? AGENT_DEFAULTS.gatherMs, (ttlSeconds * 1_000) / 3);
   const gathering = new AbortController();
   void Promise.race([gathered.ready, sleep(gatherMs, gathering.signal)]).then(() => {
     gathering.abort();
-    reconciler.start();
+    writer.start();
     parts.reporter?.begin();
   });
   return {
     ready: gathered.ready.then(() => {
       known = true;
-      return reconciler.written();
+      return writer.written();
     }),
     services: () => state.services(),
     permittedServices,
@@ -265,7 +278,7 @@ export async function startAgent(
     reload: () => gathered.reload(),
     definitionErrors: () => gathered.definitionErrors(),
     get writes() {
-      return reconciler.status;
+      return writer.status;
     },
     heartbeat: (service, failure) => gathered.heartbeats.beat(service, failure),
     maintain: (service, on, reason) => state.maintain(service, on, reason),
@@ -273,19 +286,19 @@ export async function startAgent(
     followOverrides(source) {
       overrideSource = source;
     },
-    flush: (timeoutMs, name) => reconciler.flush(timeoutMs, name),
+    flush: (timeoutMs, name) => flush(writer, timeoutMs, name),
     async close(policy = { kind: 'release' }, hurry) {
       gathering.abort();
       // Saved first, so that a process that is killed while it deregisters leaves no healthy state behind.
       const saved = gathered.saveState(policy.kind === 'keep' || policy.kind === 'restart');
       if (policy.kind === 'drain' && state.services().size > 0) {
         state.drain();
-        await reconciler.flush(callTimeoutMs);
+        await flush(writer, callTimeoutMs);
         await sleep(policy.ms, hurry);
       }
       // Remove the keys first, because a source that closes slowly must not keep dead services registered.
       const [leases] = await Promise.all([
-        reconciler.close(policy.kind === 'drain' ? 'release' : policy.kind),
+        writer.close(policy.kind === 'drain' ? 'release' : policy.kind),
         parts.reporter?.close(policy.kind === 'restart'),
       ]);
       await Promise.all([
@@ -348,6 +361,7 @@ export function gatherServices(
   // Later steps recognize an unchanged service by its identity.
   const copies = new WeakMap<Service, Service>();
   const withNode = (service: Service): Service => {
+    if (service.node !== undefined) return service;
     if (!copies.has(service)) copies.set(service, { ...service, node: options.hostname });
     return copies.get(service)!;
   };

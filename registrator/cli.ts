@@ -54,7 +54,7 @@ and -retry-interval have no effect because the agent always renews and retries.`
 export function registratorCommand(context: CliContext, done: (status: number) => void): Command {
   const env = context.env ?? process.env;
   const command = new Command('roster registrator')
-    .description('register services from Docker containers, service files or a wrapped command')
+    .description('register services from Docker containers, Kubernetes, service files or a wrapped command')
     .addHelpText('after', GLIDERLABS_HELP)
     .enablePositionalOptions();
   quiet(command, context);
@@ -75,8 +75,10 @@ export function registratorCommand(context: CliContext, done: (status: number) =
     },
   );
   const explain = new Command('explain')
-    .description('show why a container is or is not registered, and which setting determined each value')
-    .argument('<container>', 'container name or ID');
+    .description(
+      'show why a container or Kubernetes Service is or is not registered, and which setting determined each value',
+    )
+    .argument('<container>', 'container name or ID, or NAMESPACE/SERVICE with --kubernetes');
   quiet(explain, context);
   addAgentFlags(addServiceFlags(addStoreFlags(explain))).action(
     async (id: string, flags: AgentFlags, self: Command) => {

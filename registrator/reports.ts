@@ -79,7 +79,7 @@ function failureRecord(service: Service, agent: string): FailureRecord {
     since: isoTime(failures[0]!.sinceMs),
     address: formatEndpoint(service),
     agent,
-    host: agent,
+    host: service.node ?? agent,
     zone: zone === undefined ? undefined : safeText(zone),
     held: service.held,
     checks: failures.slice(0, FAILED_CHECKS_MAX).map(({ check, sinceMs, output }) => ({

@@ -32,6 +32,7 @@ import { Waits } from '../consul/waits.ts';
 import { QueryCounts } from '../dns/query-counts.ts';
 import { serveDns } from '../dns/server.ts';
 import { Zone } from '../dns/zone.ts';
+import type { KubernetesStatus } from '../kubernetes/cluster.ts';
 import { endpoints } from '../operate/http.ts';
 import type { OverrideWatch } from '../operate/overrides.ts';
 import { serveApp } from '../operate/serve.ts';
@@ -67,6 +68,7 @@ export interface ServerParts {
   /** Connects to the store as somebody else. */
   connect: (credentials: Credentials) => Client;
   overrides?: OverrideWatch | undefined;
+  kubernetes?: KubernetesStatus | undefined;
   /** Reports stale readers and holds. */
   reporter?: NodeReporter | undefined;
   log: Logger;
@@ -85,7 +87,7 @@ export async function openServers(
 ): Promise<() => Promise<void>> {
   const { listen, api = [], allowHost = [], hostname, dnsListen, dnsDomain, xdsListen } = flags;
   const { datacenter = DEFAULT_DATACENTER } = flags;
-  const { agent, api: sources, store, log } = parts;
+  const { agent, api: sources, store, kubernetes, log } = parts;
   const tls = tlsOf('api', flags);
   const xdsTls = tlsOf('xds', flags);
   const waits = new Waits();
@@ -120,6 +122,7 @@ export async function openServers(
     overrides: parts.overrides?.freshness,
     catalog: catalog?.freshness,
     services: onDemand?.freshness,
+    kubernetes: kubernetes?.freshness,
     ...kv?.readers(),
   });
   // Once the API has started the full catalog, that has the same services too.
@@ -135,7 +138,7 @@ export async function openServers(
   if (listen !== undefined) {
     const app = new Hono()
       .route('/', guard)
-      .route('/', endpoints(agent, { queries, xds, readers, holds }))
+      .route('/', endpoints(agent, { queries, xds, kubernetes, readers, holds }))
       .route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }

@@ -15,6 +15,7 @@ import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent.ts';
 import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
 import { DIALECTS, type Dialect } from '../files/dialect.ts';
+import type { KubernetesCluster } from '../kubernetes/cluster.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../metadata/naming.ts';
 import { OverrideWatch, readOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
@@ -25,6 +26,7 @@ import { withPermittedLayouts } from '../write/permitted-layouts.ts';
 import { refusalText } from '../write/refusal.ts';
 import { type ApiFlags, addApiFlags, sourcesOfApi } from './api-flags.ts';
 import { type CliContext, makeLog, UsageError } from './context.ts';
+import { addKubernetesFlags, findClusterName, type KubernetesFlags, openKubernetes } from './kubernetes-flags.ts';
 import { CountingLog, folderFault, withheld } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './open-registry.ts';
 import { openServers } from './open-servers.ts';
@@ -33,7 +35,7 @@ import { RESTART_SIGNAL, StopSignals, untilSignal } from './stop-signals.ts';
 import { type StoreFlags, shuffleEndpoints, storeSettings } from './store-flags.ts';
 import { each, hostOrDomain, listenAddress, percentage, stopPolicy, wholeNumber } from './values.ts';
 
-export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags {
+export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags, KubernetesFlags {
   docker: string | boolean;
   files?: string;
   filesFormat?: Dialect;
@@ -66,7 +68,7 @@ export function filesFormatOption(): Option {
 }
 
 export function addAgentFlags(command: Command): Command {
-  return addApiFlags(command)
+  return addKubernetesFlags(addApiFlags(command))
     .optionsGroup('Sources:')
     .option(
       '--docker <address>',
@@ -149,8 +151,10 @@ export function addAgentFlags(command: Command): Command {
 
 /** @throws UsageError if the flags cannot be used */
 export function agentOptions(flags: AgentFlags, env: Environment, context: CliContext): AgentOptions {
+  const cluster = findClusterName(flags);
   const options: AgentOptions = {
     ...serviceOptions(flags, flags.internal),
+    ...(cluster && { hostname: cluster, markerWriter: `${cluster}/kubernetes` }),
     nodeMeta: flags.nodeMeta ?? {},
     isConsulServer: flags.consulServer ?? false,
     allAddresses: flags.allAddresses ?? false,
@@ -169,7 +173,7 @@ export function agentOptions(flags: AgentFlags, env: Environment, context: CliCo
   };
   if (flags.files !== undefined) options.files = flags.files;
   if (context.onChange !== undefined) options.onChange = context.onChange;
-  if (flags.docker !== false) {
+  if (flags.docker !== false && cluster === undefined) {
     const { docker, tls } = engineOf(flags, env);
     options.docker = docker;
     if (tls !== undefined) options.dockerTls = tls;
@@ -192,14 +196,18 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Cli
   // A running agent waits for the folder.
   if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
   const settings = storeSettings(flags, env, log);
+  const kubernetes = flags.kubernetes ? await openKubernetes(flags, options, env, log) : undefined;
+  if (kubernetes) options.sources = [kubernetes.source];
   const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) });
   try {
+    if (kubernetes && !store.client) throw new UsageError('--kubernetes requires an etcd v3 store, not Redis');
     if (flags.dryRun) {
       const run = (signal: AbortSignal) => preview(flags, options, store, log, context, signal);
       return await untilSignal(context.signals ?? process, run);
     }
-    return await follow(flags, options, store, log, context);
+    return await follow(flags, options, { store, kubernetes }, log, context);
   } finally {
+    kubernetes?.close();
     store.close();
   }
 }
@@ -247,15 +255,16 @@ function failed(reason: string, context: CliContext): number {
 }
 
 /** `signal` is undefined if `--once` has finished. */
-function chooseStopPolicy(signal: NodeJS.Signals | undefined, { onStop }: AgentFlags): StopPolicy {
+function chooseStopPolicy(signal: NodeJS.Signals | undefined, { onStop, kubernetes }: AgentFlags): StopPolicy {
   if (signal === undefined) return { kind: 'keep' };
-  return signal === RESTART_SIGNAL ? { kind: 'restart' } : onStop;
+  if (signal === RESTART_SIGNAL) return { kind: 'restart' };
+  return kubernetes ? { kind: 'keep' } : onStop;
 }
 
 async function follow(
   flags: AgentFlags,
   options: AgentOptions,
-  store: OpenedRegistry,
+  { store, kubernetes }: { store: OpenedRegistry; kubernetes: KubernetesCluster | undefined },
   log: CountingLog,
   context: CliContext,
 ): Promise<number> {
@@ -266,18 +275,26 @@ async function follow(
   const { registry } = store;
   const records = store.client !== undefined;
   const markers = store.client;
-  // The state file belongs to the long-running agent, which may share the directory.
-  const stateDir = flags.once ? undefined : flags.stateDir;
+  // The state file belongs to the host's long-running agent, which may share the directory.
+  const stateDir = flags.once || kubernetes ? undefined : flags.stateDir;
+  const identity = kubernetes ? 'kubernetes' : (stateDir ?? '');
   const { hostname: node, ttlSeconds } = options;
   const reporter = flags.once
     ? undefined
-    : markers && new NodeReporter(markers, { node, role: 'agent', identity: stateDir ?? '', ttlSeconds, log });
+    : markers && new NodeReporter(markers, { node, role: 'agent', identity, ttlSeconds, log });
   const agent = await startAgent(
     { ...options, api, stateDir, isTransient: flags.once === true },
-    { registry, records, markers, reporter, log },
+    {
+      registry,
+      records,
+      markers,
+      reporter,
+      log,
+      replicate: kubernetes && markers && ((create) => kubernetes.join(markers, create)),
+    },
   );
   const overrides = client && new OverrideWatch(client, agent, log);
-  const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, log };
+  const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
     await overrides?.close();
     await agent.close({ kind: 'keep' });

@@ -1,7 +1,8 @@
-/** `roster registrator explain CONTAINER`: inspects the container once and applies the agent's flags to it. */
+/** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
 import type { Environment } from '../../lib/flags/environment.ts';
 import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
+import { silentLogger } from '../../lib/host/log.ts';
 import { hostAddresses } from '../address/host.ts';
 import { containerOptions } from '../agent.ts';
 import { isInContainerNetwork } from '../docker/agent-container.ts';
@@ -13,15 +14,43 @@ import { Heartbeats } from '../health/heartbeats.ts';
 import { explainContainer } from '../operate/explain.ts';
 import { liveStates } from '../operate/live.ts';
 import { type CliContext, UsageError } from './context.ts';
+import { openKubernetes } from './kubernetes-flags.ts';
 import { type AgentFlags, agentOptions } from './run-agent.ts';
 import { untilSignal } from './stop-signals.ts';
 
-/** Resolves with 0 if the agent registers the container, and with 1 if it does not. */
+/** Resolves with 0 if the agent registers the container or Service, and with 1 if it does not. */
 export function runExplain(id: string, flags: AgentFlags, env: Environment, context: CliContext): Promise<number> {
+  const explain = flags.kubernetes ? explainKubernetes : explainDocker;
   return untilSignal(context.signals ?? process, (signal) => explain(id, flags, env, context, signal));
 }
 
-async function explain(
+async function explainKubernetes(
+  service: string,
+  flags: AgentFlags,
+  env: Environment,
+  context: CliContext,
+  signal: AbortSignal,
+): Promise<number> {
+  const cluster = await openKubernetes(flags, agentOptions(flags, env, context), env, silentLogger);
+  try {
+    const { text, isRegistered } = await cluster.explain(
+      service,
+      flags.listen && (await liveStates(flags.listen)),
+      signal,
+    );
+    print(text, context);
+    return isRegistered ? 0 : 1;
+  } finally {
+    cluster.close();
+  }
+}
+
+function print(text: string, { write }: CliContext): void {
+  if (write === undefined) process.stdout.write(text);
+  else write(text);
+}
+
+async function explainDocker(
   id: string,
   flags: AgentFlags,
   env: Environment,
@@ -43,10 +72,9 @@ async function explain(
     const facts = { container, state: state ?? 'up', peer, checks, script: containerScript(engine, container.Id) };
     const isAgentIsolated = isInContainerNetwork(hostAddresses(), await engine.list(signal));
     const account = describeContainer({ ...facts, isAgentIsolated }, containerOptions(options));
-    const print = context.write ?? ((text: string) => void process.stdout.write(text));
     const live = flags.listen === undefined ? undefined : await liveStates(flags.listen);
     const explained = { name: containerName(container), node: options.hostname, state, account, live };
-    print(explainContainer(explained, options.layouts ?? []));
+    print(explainContainer(explained, options.layouts ?? []), context);
     return state !== undefined && account.ports.some(({ services }) => services.length > 0) ? 0 : 1;
   } catch (error) {
     throw error instanceof EngineError

@@ -25,7 +25,7 @@ interface ParsedName {
 }
 
 const PREFIX = /^service_/i;
-const LABEL_PREFIX = 'roster.';
+export const LABEL_PREFIX = 'roster.';
 const PORTS_KEY = new RegExp(`^(\\d+)(?:-(\\d+))?_(?:(${PROTOCOLS.join('|')})_)?(.+)$`);
 
 /**
@@ -38,6 +38,7 @@ export function portSettings(
   labels: Readonly<Record<string, string>>,
   port: number,
   protocol: Protocol,
+  labelKind: 'label' | 'annotation' = 'label',
 ): Settings {
   const settings = new Map<string, Setting & { rank: number }>();
   const offer = (name: string, value: string, what: string): void => {
@@ -55,7 +56,7 @@ export function portSettings(
   }
   const isOwn = (name: string): number => Number(name.startsWith(LABEL_PREFIX));
   for (const [name, value] of Object.entries(labels).sort(([a], [b]) => isOwn(a) - isOwn(b)))
-    offer(name, value, 'label');
+    offer(name, value, labelKind);
   return settings;
 }
 

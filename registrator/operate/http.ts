@@ -5,6 +5,7 @@
 
 import { Hono } from 'hono';
 import { describeHolds, formatHoldMetrics, type HoldStatus } from '../../client/holds/report.ts';
+import type { Freshness } from '../../client/mirror/freshness.ts';
 import {
   describeStale,
   formatFreshnessMetrics,
@@ -24,6 +25,11 @@ export interface Observed extends ServerCounts {
   readonly holds?: (() => readonly HoldStatus[]) | undefined;
 }
 
+/** The descriptions of the other readers blame the store. */
+function describeKubernetes(freshness: Freshness | undefined): string | undefined {
+  return freshness?.state === 'stale' ? `kubernetes is stale: ${freshness.reason}` : undefined;
+}
+
 export function endpoints(
   agent: RunningAgent,
   { readers = () => ({}), holds = () => [], ...counts }: Observed = {},
@@ -37,7 +43,10 @@ export function endpoints(
   app.get('/health', (context) => {
     const { url } = context.req;
     const held = holds();
-    const warning = [describeStale(readers()), describeHolds(held)].filter(Boolean).join('. ') || undefined;
+    const { kubernetes, ...storeReaders } = readers();
+    const warning =
+      [describeKubernetes(kubernetes), describeStale(storeReaders), describeHolds(held)].filter(Boolean).join('. ') ||
+      undefined;
     if (isVerbose(url))
       return context.json({ ...reportHealth(url, readers(), warning), ...(held.length > 0 && { holds: held }) });
     return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);
@@ -47,7 +56,8 @@ export function endpoints(
     const { length: errors } = agent.definitionErrors();
     const warning = errors === 0 ? '' : `warning: invalid service definitions: ${errors}; see the agent's log\n`;
     if (ready && trouble === '') return context.text(`ready\n${warning}`);
-    return context.text(`${trouble === '' ? 'not all services are registered yet' : trouble}\n`, 503);
+    const reason = trouble || describeKubernetes(readers().kubernetes) || 'not all services are registered yet';
+    return context.text(`${reason}\n`, 503);
   });
   app.get('/metrics', async (context) => {
     const text = `${await metrics.metrics()}\n${formatFreshnessMetrics(readers())}${formatHoldMetrics(holds())}`;
@@ -56,6 +66,12 @@ export function endpoints(
   app.get('/services', (context) => {
     return context.json([...agent.services().values()].map(({ checks: _checks, ...service }) => service));
   });
+  if (counts.kubernetes !== undefined) {
+    // Only this replica would know about it.
+    return app.on(['PUT', 'DELETE'], '/services/*', (context) =>
+      context.text('not supported with --kubernetes; use rosterctl service drain\n', 409),
+    );
+  }
   app.put('/services/:name/:id/:word{pass|fail|maintenance}', (context) => {
     const { name, id, word } = context.req.param();
     const service = `${name}/${id}`;

@@ -2,6 +2,7 @@
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { RunningAgent } from '../agent.ts';
 import type { QueryCounts } from '../dns/query-counts.ts';
+import type { KubernetesStatus } from '../kubernetes/cluster.ts';
 import type { Usage } from '../xds/usage.ts';
 
 /** What the servers count that are open. */
@@ -10,9 +11,10 @@ export interface ServerCounts {
   readonly queries?: QueryCounts | undefined;
   /** Of the xDS server. */
   readonly xds?: Usage | undefined;
+  readonly kubernetes?: KubernetesStatus | undefined;
 }
 
-export function agentMetrics(agent: RunningAgent, { queries, xds }: ServerCounts = {}): Registry {
+export function agentMetrics(agent: RunningAgent, { queries, xds, kubernetes }: ServerCounts = {}): Registry {
   const registry = new Registry();
   const registers = [registry];
   const gauge = (name: string, help: string, read: () => number): void => {
@@ -75,6 +77,11 @@ export function agentMetrics(agent: RunningAgent, { queries, xds }: ServerCounts
     gauge('xds_clients', 'Number of open xDS streams from gRPC clients.', () => xds.clients);
     total('xds_answers_total', 'Total number of xDS responses sent to clients.', () => xds.answers);
     total('xds_refusals_total', 'Total number of xDS responses rejected by clients.', () => xds.refusals);
+  }
+  if (kubernetes !== undefined) {
+    gauge('kubernetes_leader', 'Whether this replica is the leader (1) or a standby (0).', () =>
+      Number(kubernetes.isLeader),
+    );
   }
   return registry;
 }

@@ -25,6 +25,8 @@ export interface MarkerOptions {
   readonly writer: string;
   /** The instances are meant to expire, and only end the holds of their addresses. */
   readonly isTransient?: boolean | undefined;
+  /** The first pass deletes instances of the previous run, so their markers must be retracted before it. */
+  readonly adoptsInstances?: boolean;
 }
 
 export interface MarkerEvents {
@@ -44,11 +46,11 @@ export class Markers {
   /** After a rejection, only the periodic comparison tries to publish again. */
   #isRejected = false;
   /** A complete pass has begun and has not published yet. */
-  #isOverdue = false;
+  #isOverdue: boolean;
   readonly #transient: MarkerClient | undefined;
 
   constructor(
-    { client, writer, isTransient }: MarkerOptions,
+    { client, writer, isTransient, adoptsInstances = false }: MarkerOptions,
     layouts: readonly Layout[],
     log: Logger,
     { onReset, onRetry }: MarkerEvents,
@@ -57,6 +59,7 @@ export class Markers {
     this.#writer = this.#createWriter();
     this.#prefixes = layouts.filter(({ kind }) => kind !== undefined).map(({ root }) => root);
     this.#transient = isTransient ? client : undefined;
+    this.#isOverdue = adoptsInstances;
     this.#log = log;
     this.#onRetry = onRetry;
   }

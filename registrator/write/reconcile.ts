@@ -10,6 +10,7 @@ import { hasCode } from '../../client/presence/lease-writer.ts';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import type { ServiceChange } from '../service.ts';
 import { Announcer } from './announcer.ts';
@@ -18,6 +19,7 @@ import { KeyWatches } from './key-watches.ts';
 import type { Layout } from './layouts.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
+import { PassScheduler, type PassTiming } from './pass-scheduler.ts';
 import { PermittedLayouts, withoutImplicit } from './permitted-layouts.ts';
 import { listKeys, PermittedServices } from './permitted-services.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
@@ -28,17 +30,13 @@ import { listLeasedKeys, type Registry } from './registry.ts';
 import { Rivals } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
+import type { CloseMode, Writer, WriteStatus } from './writer.ts';
 
-export interface ReconcilerOptions extends SweepOptions {
+export interface ReconcilerOptions extends SweepOptions, PassTiming {
   layouts: readonly Layout[];
   ttlSeconds: number;
-  /** Milliseconds for which changes are collected before they are written together. */
-  coalesceMs: number;
-  /**
-   * Milliseconds between two comparisons with the store while nothing changes. They only read, unless something
-   * differs.
-   */
-  verifyMs: number;
+  /** The desired state is complete from the start, so inherited leases are continued and their unwanted keys deleted. */
+  adoptsLeases?: boolean;
   /** Limit on one call to the store, and on the removal of the keys at the end, in milliseconds. */
   callTimeoutMs: number;
 }
@@ -65,27 +63,17 @@ export interface ReconcilerParts {
   markers?: MarkerOptions | undefined;
 }
 
-/** `keep` leaves the instances until their leases expire. `restart` also leaves their hold markers. */
-export type CloseMode = 'release' | 'keep' | 'restart';
-
 /** Limit on attempts in a row while other agents take over the keys that are being written. */
 const ATTEMPTS_MAX = 10;
 
-/** State of the connection to the store, for operators. */
-export interface WriteStatus {
-  /** Why the last update of the store failed; empty if it succeeded. */
-  trouble: string;
-  /** Why the store denies single services, by name. The others are not affected. */
-  denials: ReadonlyMap<string, string>;
-  transactions: number;
-  keys: number;
-  leases: number;
-}
+/** Kubernetes agents attach their shared record to a lease of the reconciler. */
+const isManaged = (key: string): boolean => !key.startsWith(NODES_PREFIX);
 
-export class Reconciler {
+export class Reconciler implements Writer {
   readonly #options: ReconcilerOptions;
   readonly #parts: ReconcilerParts;
   readonly #stopping = new AbortController();
+  readonly #scheduler: PassScheduler;
   readonly #leases: Leases;
   readonly #stored: StoredKeys;
   readonly #watches: KeyWatches;
@@ -110,16 +98,14 @@ export class Reconciler {
   #relistAtMs = 0;
   #verifyDue = true;
   #wasReset = false;
-  #dirty = true;
   #trouble = '';
-  #wake: (() => void) | undefined;
-  #waiting: (() => void)[] = [];
   #finished: Promise<void> | undefined;
 
   constructor(options: ReconcilerOptions, parts: ReconcilerParts) {
     const { registry, log, onChange } = parts;
     this.#options = options;
     this.#parts = parts;
+    this.#scheduler = new PassScheduler(options, this.#stopping.signal);
     const onDoubt = (): void => {
       this.#verifyDue = true;
       this.trigger();
@@ -174,48 +160,31 @@ export class Reconciler {
     };
   }
 
+  /** The live leases, followed by the inherited ones that have not been examined yet. */
+  get leaseIds(): bigint[] {
+    return [...this.#leases.live.map(({ id }) => id), ...this.#inherited];
+  }
+
   start(): void {
     this.#finished ??= this.#run();
   }
 
-  /** Called when the desired state may have changed. */
   trigger(): void {
-    this.#dirty = true;
-    this.#wake?.();
+    this.#scheduler.trigger();
   }
 
-  /**
-   * Resolves when the store holds the state that was desired at the time of the call, except for denied services.
-   * Stays pending if the reconciler is closed first.
-   */
   written(): Promise<void> {
-    const written = new Promise<void>((resolve) => this.#waiting.push(resolve));
-    this.trigger();
-    return written;
+    return this.#scheduler.waitForPass();
   }
 
-  /** Like {@link written}, but resolves with false after `timeoutMs`, or if `service` (default: any) is denied. */
-  flush(timeoutMs: number, service?: string): Promise<boolean> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, timeoutMs, false);
-      void this.written().then(() => {
-        clearTimeout(timer);
-        const { denials } = this.#services;
-        resolve(service === undefined ? denials.size === 0 : !denials.has(service));
-      });
-    });
-  }
-
-  /** Resolves with the leases that a successor can continue. Never rejects. */
   async close(mode: CloseMode = 'release'): Promise<bigint[]> {
     this.#stopping.abort();
-    this.#wake?.();
     await this.#finished;
     this.#watches.close();
     this.#markerWatch.close();
     // A write that is still in flight could add a key that the successor never learns about.
     const canHandOver = mode !== 'release' && Date.now() >= this.#relistAtMs;
-    const leases = canHandOver ? [...this.#inherited, ...this.#leases.live.map(({ id }) => id)] : [];
+    const leases = canHandOver ? this.leaseIds : [];
     await this.#release(mode);
     return leases;
   }
@@ -254,22 +223,20 @@ export class Reconciler {
     const { signal } = this.#stopping;
     const backoff = new Backoff();
     for (;;) {
-      await this.#nextWake();
+      if ((await this.#scheduler.next()) === 'periodic') this.#verifyDue = true;
       if (signal.aborted) return;
-      const waiting = this.#waiting.splice(0);
       const verify = this.#verifyDue || this.#listDue;
       try {
         await this.#passWithoutDenied(verify);
         backoff.reset();
         if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
         this.#trouble = '';
-        for (const resolve of waiting) resolve();
+        this.#scheduler.notePassed();
         await this.#records?.update(verify);
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof RosterError)) throw error;
-        this.#waiting.unshift(...waiting);
-        this.#dirty = true;
+        this.trigger();
         const waitMs = Math.round(backoff.next());
         const reason = refusalText(
           error,
@@ -281,27 +248,6 @@ export class Reconciler {
         await sleep(waitMs, signal);
       }
     }
-  }
-
-  /** Waits for a change and then for further ones that are written with it, or for the time of the next comparison. */
-  async #nextWake(): Promise<void> {
-    await this.#waitUntil(() => this.#dirty, this.#options.verifyMs);
-    // A caller that waits for the write is not delayed. Changes that arrive during the write still form one batch.
-    if (this.#dirty) await this.#waitUntil(() => this.#waiting.length > 0, this.#options.coalesceMs);
-    else this.#verifyDue = true;
-    this.#dirty = false;
-  }
-
-  #waitUntil(isDue: () => boolean, timeoutMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, timeoutMs);
-      this.#wake = () => {
-        if (!isDue() && !this.#stopping.signal.aborted) return;
-        clearTimeout(timer);
-        resolve();
-      };
-      this.#wake();
-    });
   }
 
   async #pass(isVerifying: boolean): Promise<void> {
@@ -344,8 +290,8 @@ export class Reconciler {
   }
 
   /**
-   * A lease is continued only if all of its instances are still wanted. Otherwise it is left to expire, and the wanted
-   * keys move to a new one, as they do after a crash.
+   * Without `adoptsLeases`, a lease is continued only if all of its instances are still wanted. Otherwise it is left to
+   * expire, and the wanted keys move to a new one, as they do after a crash.
    */
   async #resumeLeases(): Promise<void> {
     for (const id of this.#inherited) {
@@ -353,9 +299,11 @@ export class Reconciler {
       const { desired } = await this.#readDesired();
       const isWanted = (key: string): boolean =>
         isRecordKey(key) || (desired.get(key)?.service.state ?? 'starting') !== 'starting';
-      const isCurrent = keys.some((key) => desired.has(key)) && keys.every(isWanted);
+      const isCurrent = this.#options.adoptsLeases
+        ? keys.length > 0
+        : keys.some((key) => desired.has(key)) && keys.every(isWanted);
       if (isCurrent && (await this.#leases.resume(id, this.#stopping.signal).catch(ignoreDenial))) {
-        for (const key of keys) (isRecordKey(key) ? this.#records : this.#stored)?.assume(key, id);
+        for (const key of keys.filter(isManaged)) (isRecordKey(key) ? this.#records : this.#stored)?.assume(key, id);
       }
       this.#inherited.delete(id);
     }
@@ -472,7 +420,7 @@ export class Reconciler {
     if (this.#listDue || relist) {
       const leases = this.#leases.live.map(({ id }) => id);
       const keys = (await listLeasedKeys(this.#parts.registry, leases, this.#callOptions())).filter(
-        (key) => !isRecordKey(key) && this.#layouts.current.some(({ root }) => key.startsWith(root)),
+        (key) => isManaged(key) && !isRecordKey(key) && this.#layouts.current.some(({ root }) => key.startsWith(root)),
       );
       await this.#stored.verify(desired, this.#callOptions(), keys);
       this.#listDue = false;

@@ -12,6 +12,7 @@ import { parseLayout } from '../../registrator/write/layouts.ts';
 import { KEYS_PER_LEASE_MAX } from '../../registrator/write/leases.ts';
 import { Reconciler, type ReconcilerOptions } from '../../registrator/write/reconcile.ts';
 import { BATCH_KEYS_MAX } from '../../registrator/write/registry.ts';
+import { flush } from '../../registrator/write/writer.ts';
 import { startRoster } from '../support/roster.ts';
 import {
   contents,
@@ -90,7 +91,7 @@ function run(options: Partial<ReconcilerOptions> = {}, through: StoreClient = cl
     },
     want(...wanted) {
       services = wanted;
-      return reconciler.flush(10_000);
+      return flush(reconciler, 10_000);
     },
   };
 }
@@ -164,7 +165,7 @@ describe('Reconciler', () => {
     await want(service('a', 1), service('b', 2));
     const { revision } = await contents(client, prefix);
     const before = counting.transactions();
-    for (let i = 0; i < 10; i++) await reconciler.flush(10_000);
+    for (let i = 0; i < 10; i++) await flush(reconciler, 10_000);
     await eventually('ten comparisons', () => counting.transactions() >= before + 10);
     expect((await contents(client, prefix)).revision).toBe(revision);
   });

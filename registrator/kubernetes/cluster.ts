@@ -1,0 +1,57 @@
+/** The entry point of this directory, which is loaded only with `--kubernetes`. */
+import type { Client } from '../../client/client.ts';
+import type { Freshness } from '../../client/mirror/freshness.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import type { LiveStates } from '../operate/live.ts';
+import { ApiClient } from './api/client.ts';
+import { Credentials } from './api/credentials.ts';
+import type { AccessOptions } from './api/kubeconfig.ts';
+import { explainService } from './explain.ts';
+import type { InstanceOptions } from './instances.ts';
+import { Replica, type ReplicaParts } from './replica/replica.ts';
+import { KubernetesSource } from './source.ts';
+
+export type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaParts, 'ttlSeconds' | 'callTimeoutMs'>;
+
+export interface KubernetesStatus {
+  readonly freshness: Freshness;
+  readonly isLeader: boolean;
+}
+
+export class KubernetesCluster implements KubernetesStatus {
+  readonly source: KubernetesSource;
+  readonly #options: ClusterOptions;
+  readonly #log: Logger;
+  readonly #api: ApiClient;
+  #replica: Replica | undefined;
+
+  /** @throws UsageError if there is no usable kubeconfig */
+  constructor(options: ClusterOptions, log: Logger) {
+    this.#options = options;
+    this.#log = log;
+    this.#api = new ApiClient(new Credentials(options));
+    this.source = new KubernetesSource(this.#api, options, log);
+  }
+
+  get freshness(): Freshness {
+    return this.source.freshness;
+  }
+
+  get isLeader(): boolean {
+    return this.#replica?.isLeader ?? false;
+  }
+
+  /** The agent closes the replica and the source. */
+  join(client: Client, createReconciler: ReplicaParts['createReconciler']): Replica {
+    this.#replica = new Replica({ ...this.#options, client, createReconciler, source: this.source, log: this.#log });
+    return this.#replica;
+  }
+
+  explain(service: string, live: LiveStates | undefined, signal: AbortSignal): ReturnType<typeof explainService> {
+    return explainService(this.#api, service, { ...this.#options, live }, signal);
+  }
+
+  close(): void {
+    this.#api.close();
+  }
+}

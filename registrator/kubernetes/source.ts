@@ -1,0 +1,186 @@
+/** Joins Services, EndpointSlices and Nodes, and reports one group per Service. Reports nothing until all are listed. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Freshness } from '../../client/mirror/freshness.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { SetIndex } from '../catalog/set-index.ts';
+import { fullName } from '../desired.ts';
+import type { Service } from '../service.ts';
+import type { Sink, Source } from '../source.ts';
+import type { KubernetesApi } from './api/client.ts';
+import { RETRY_MS, Reflector, type ReflectorEvents } from './api/reflector.ts';
+import {
+  type KubeNode,
+  type KubeService,
+  type KubeSlice,
+  NODES,
+  type Resource,
+  readClusterUid,
+  SERVICES,
+  SLICES,
+} from './api/resources.ts';
+import { ApiFreshness } from './freshness.ts';
+import { describeService, type InstanceOptions, type ServiceOutcome } from './instances.ts';
+
+export class KubernetesSource implements Source {
+  readonly name = 'kubernetes';
+  readonly #api: KubernetesApi;
+  readonly #options: InstanceOptions;
+  readonly #log: Logger;
+  readonly #stopping = new AbortController();
+  readonly #freshness: ApiFreshness;
+  readonly #services: Reflector<KubeService>;
+  readonly #slices: Reflector<KubeSlice>;
+  readonly #nodes: Reflector<KubeNode>;
+  /** By `<namespace>/<name>` of the Service, like the next three. */
+  readonly #slicesByService = new SetIndex<KubeSlice>();
+  readonly #reported = new Map<string, readonly Service[]>();
+  readonly #problems = new Map<string, readonly string[]>();
+  readonly #changed = new Set<string>();
+  #flushing: NodeJS.Immediate | undefined;
+  #sink: Sink | undefined;
+  #onListed: (() => void) | undefined;
+  #isReady = false;
+  #uid: string | undefined;
+  #running: Promise<void> | undefined;
+
+  constructor(api: KubernetesApi, options: InstanceOptions, log: Logger) {
+    this.#api = api;
+    this.#options = options;
+    this.#log = log;
+    this.#freshness = new ApiFreshness(log);
+    this.#services = this.#reflect(SERVICES, (key) => this.#changed.add(key));
+    this.#slices = this.#reflect(SLICES, (_key, before, after) => {
+      if (before) this.#slicesByService.delete(before.service, before);
+      if (after) this.#slicesByService.add(after.service, after);
+      for (const slice of [before, after]) if (slice) this.#changed.add(slice.service);
+    });
+    this.#nodes = this.#reflect(NODES, (name) => {
+      if (!this.#isReady) return;
+      for (const { service, endpoints } of this.#slices.objects.values()) {
+        if (endpoints.some(({ node }) => node === name)) this.#changed.add(service);
+      }
+    });
+  }
+
+  /** Identifies the cluster, once its API server has responded. */
+  get uid(): string | undefined {
+    return this.#uid;
+  }
+
+  get freshness(): Freshness {
+    const freshness = this.#freshness.read();
+    if (this.#isReady || freshness.state === 'stale') return freshness;
+    return { state: 'stale', cause: 'starting', reason: 'the first lists are incomplete', confirmedAt: undefined };
+  }
+
+  get errors(): string[] {
+    return [...this.#problems].flatMap(([service, problems]) => problems.map((problem) => `${service}: ${problem}`));
+  }
+
+  start(sink: Sink): void {
+    this.#sink = sink;
+    this.#running = this.#run(this.#stopping.signal);
+  }
+
+  /** Resolves when the sink has a state that is newer than this call. Stays pending if it is called again first. */
+  resync(): Promise<void> {
+    for (const reflector of this.#reflectors) reflector.relist();
+    return new Promise((resolve) => {
+      this.#onListed = resolve;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    this.#freshness.close();
+    await this.#running;
+    clearImmediate(this.#flushing);
+  }
+
+  get #reflectors() {
+    return [this.#services, this.#slices, this.#nodes];
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
+    while (this.#uid === undefined && !signal.aborted) {
+      try {
+        this.#uid = await readClusterUid(this.#api, signal);
+      } catch (error) {
+        // The first list of Services clears this.
+        this.#freshness.fail(SERVICES.path, error);
+        await sleep(backoff.next(), signal);
+      }
+    }
+    await Promise.all(this.#reflectors.map((reflector) => reflector.run(signal)));
+  }
+
+  #reflect<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
+    const scheduleFlush = (): void => {
+      this.#flushing ??= setImmediate(() => this.#flush());
+    };
+    return new Reflector(this.#api, resource, {
+      onChange(...change) {
+        onChange(...change);
+        scheduleFlush();
+      },
+      onConfirmed: () => {
+        this.#freshness.confirm(resource.path);
+        scheduleFlush();
+      },
+      onFailure: (error) => {
+        this.#log.debug({ reason: messageOf(error) }, 'Kubernetes request failed; listing again');
+        this.#freshness.fail(resource.path, error);
+      },
+    });
+  }
+
+  #flush(): void {
+    this.#flushing = undefined;
+    if (!this.#reflectors.every(({ isListed }) => isListed)) return;
+    for (const key of this.#changed) this.#report(key);
+    this.#changed.clear();
+    if (!this.#isReady) this.#sink?.ready();
+    this.#isReady = true;
+    this.#onListed?.();
+  }
+
+  #report(key: string): void {
+    const service = this.#services.objects.get(key);
+    const slices = [...this.#slicesByService.get(key)];
+    const outcome = service && describeService({ service, slices, nodes: this.#nodes.objects }, this.#options);
+    this.#noteProblems(key, outcome === undefined ? [] : listProblems(outcome));
+    const before = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
+    const instances = (outcome?.ports ?? [])
+      .flatMap((port) => port.instances)
+      .map((instance) => continueInstance(before.get(fullName(instance)), instance));
+    if (instances.length > 0) this.#reported.set(key, instances);
+    else if (!this.#reported.delete(key)) return;
+    this.#sink?.set(`kubernetes:${key}`, instances);
+  }
+
+  #noteProblems(service: string, problems: readonly string[]): void {
+    const known = this.#problems.get(service) ?? [];
+    for (const reason of problems) {
+      if (!known.includes(reason)) this.#log.warn({ service, reason }, 'misconfigured Kubernetes Service');
+    }
+    if (problems.length === 0) this.#problems.delete(service);
+    else this.#problems.set(service, problems);
+  }
+}
+
+function listProblems({ omission, ports, warnings }: ServiceOutcome): string[] {
+  if (omission?.isError) return [`not registered: ${omission.reason}`];
+  const errors = ports.flatMap((each) =>
+    each.omission?.isError ? `${each.port} is not registered: ${each.omission.reason}` : [],
+  );
+  return [...errors, ...warnings];
+}
+
+/** Keeps the time of a failure, and the identity of an unchanged instance, by which later steps cache their work. */
+function continueInstance(before: Service | undefined, instance: Service): Service {
+  const failures = before?.failures ?? [{ check: 'Kubernetes readiness', sinceMs: Date.now(), output: 'not ready' }];
+  const after = instance.state === 'failing' ? { ...instance, failures } : instance;
+  return before !== undefined && isDeepStrictEqual(before, after) ? before : after;
+}

@@ -1,0 +1,66 @@
+/** Decides when the reconciler runs its next pass, and tracks the callers that wait for one. */
+
+export interface PassTiming {
+  /** Milliseconds for which changes are collected before they are written together. */
+  coalesceMs: number;
+  /**
+   * Milliseconds between two comparisons with the store while nothing changes. They only read, unless something
+   * differs.
+   */
+  verifyMs: number;
+}
+
+export class PassScheduler {
+  readonly #timing: PassTiming;
+  readonly #signal: AbortSignal;
+  readonly #waiting: (() => void)[] = [];
+  /** How many callers were already waiting when the current pass began. */
+  #covered = 0;
+  #isDirty = true;
+  #wake: (() => void) | undefined;
+
+  constructor(timing: PassTiming, signal: AbortSignal) {
+    this.#timing = timing;
+    this.#signal = signal;
+    signal.addEventListener('abort', () => this.#wake?.(), { once: true });
+  }
+
+  trigger(): void {
+    this.#isDirty = true;
+    this.#wake?.();
+  }
+
+  /** Resolves when a pass that begins after this call has succeeded. */
+  waitForPass(): Promise<void> {
+    const passed = new Promise<void>((resolve) => this.#waiting.push(resolve));
+    this.trigger();
+    return passed;
+  }
+
+  /** Waits for a change and for those that are written with it, or for the next periodic comparison. */
+  async next(): Promise<'change' | 'periodic'> {
+    await this.#waitUntil(() => this.#isDirty, this.#timing.verifyMs);
+    const cause = this.#isDirty ? 'change' : 'periodic';
+    // A caller that waits for the write is not delayed. Changes that arrive during the write still form one batch.
+    if (this.#isDirty) await this.#waitUntil(() => this.#waiting.length > 0, this.#timing.coalesceMs);
+    this.#isDirty = false;
+    this.#covered = this.#waiting.length;
+    return cause;
+  }
+
+  notePassed(): void {
+    for (const resolve of this.#waiting.splice(0, this.#covered)) resolve();
+  }
+
+  #waitUntil(isDue: () => boolean, timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, timeoutMs);
+      this.#wake = () => {
+        if (!isDue() && !this.#signal.aborted) return;
+        clearTimeout(timer);
+        resolve();
+      };
+      this.#wake();
+    });
+  }
+}

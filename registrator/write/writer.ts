@@ -1,0 +1,50 @@
+/** The contract between the agent and what writes its services: a reconciler, or a replica that runs one while it leads. */
+import type { MarkerClient } from '../../client/holds/marker-writer.ts';
+import type { Registry } from './registry.ts';
+
+/** `keep` leaves the instances until their leases expire. `restart` also leaves their hold markers. */
+export type CloseMode = 'release' | 'keep' | 'restart';
+
+/** State of the connection to the store, for operators. */
+export interface WriteStatus {
+  /** Why the last update of the store failed; empty if it succeeded. */
+  trouble: string;
+  /** Why the store denies single services, by name. The others are not affected. */
+  denials: ReadonlyMap<string, string>;
+  transactions: number;
+  keys: number;
+  leases: number;
+}
+
+export interface Writer {
+  readonly status: WriteStatus;
+  start(): void;
+  /** Called when the desired state may have changed. */
+  trigger(): void;
+  /**
+   * Resolves when the store holds the state that was desired at the time of the call, except for denied services.
+   * Stays pending if the writer is closed first.
+   */
+  written(): Promise<void>;
+  /** Resolves with the leases that a successor can continue. Never rejects. */
+  close(mode: CloseMode): Promise<bigint[]>;
+}
+
+/** Where a reconciler writes, and what it takes over. */
+export interface WriteTarget {
+  readonly registry: Registry;
+  readonly markerClient: MarkerClient | undefined;
+  readonly inheritedLeases: readonly bigint[];
+}
+
+/** Like `written`, but resolves with false after `timeoutMs`, or if `service` (default: any) is denied. */
+export function flush(writer: Writer, timeoutMs: number, service?: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, timeoutMs, false);
+    void writer.written().then(() => {
+      clearTimeout(timer);
+      const { denials } = writer.status;
+      resolve(service === undefined ? denials.size === 0 : !denials.has(service));
+    });
+  });
+}
