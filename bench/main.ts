@@ -12,6 +12,7 @@ import { benchDns } from './dns.ts';
 import { takeEtcdFlag } from './etcd-binary.ts';
 import { benchFleet } from './fleet/command.ts';
 import { benchHaproxy } from './haproxy.ts';
+import { benchKubernetes } from './kubernetes/command.ts';
 import { benchOutages } from './outages/command.ts';
 import { benchOverwrite } from './overwrite.ts';
 import { benchPut } from './put.ts';
@@ -43,6 +44,7 @@ const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   registrators: benchRegistrators,
   fleet: benchFleet,
   haproxy: benchHaproxy,
+  kubernetes: benchKubernetes,
   outages: benchOutages,
   releases: benchReleases,
   start: benchStart,
