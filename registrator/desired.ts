@@ -15,9 +15,16 @@ import type { Service } from './service.ts';
 /** Limit on the services in maintenance, which outlasts its service. The oldest entry is dropped first. */
 export const MAINTAINED_MAX = 10_000;
 
+/** Every pass looks up every service, and a new string would have to be hashed each time. */
+const fullNames = new WeakMap<object, string>();
+
 /** Returns `<name>/<id>`, which identifies a service. */
-export function fullName({ name, id }: Pick<Service, 'name' | 'id'>): string {
-  return `${name}/${id}`;
+export function fullName(service: Pick<Service, 'name' | 'id'>): string {
+  const known = fullNames.get(service);
+  if (known !== undefined) return known;
+  const name = `${service.name}/${service.id}`;
+  fullNames.set(service, name);
+  return name;
 }
 
 /** A Consul service stays in maintenance mode when it is registered again with another name or port. */
@@ -36,6 +43,8 @@ export class DesiredState {
   #overrides = new OverrideIndex(new Map(), () => false);
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
+  /** The services before the damper and the guard, until the next update. */
+  #merged: ReadonlyMap<string, Service> | undefined;
   /** Called just before a drain or maintenance ends for the selected services. */
   onResume: (isResumed: (service: Service) => boolean) => void = () => {};
 
@@ -44,7 +53,10 @@ export class DesiredState {
     this.#damper = damper;
     this.#guard = guard;
     this.#log = log;
-    this.#onChange = onChange;
+    this.#onChange = () => {
+      this.#merged = undefined;
+      onChange();
+    };
   }
 
   /** Whether all groups could be read completely. */
@@ -121,7 +133,14 @@ export class DesiredState {
    * Returns the services by {@link fullName}. If two groups define one service, the group that was added first has
    * priority.
    */
-  services(): Map<string, Service> {
+  services(): ReadonlyMap<string, Service> {
+    this.#merged ??= this.#merge();
+    // The guard comes last, so that delayed instances count toward its limit.
+    const damped = this.#damper?.apply(this.#merged) ?? this.#merged;
+    return this.#guard?.apply(damped) ?? damped;
+  }
+
+  #merge(): Map<string, Service> {
     const wanted = new Map<string, Service>();
     const conflicts = new Set<string>();
     for (const service of [...this.#groups.values()].flat()) {
@@ -138,9 +157,7 @@ export class DesiredState {
       }
     }
     this.#conflicts = conflicts;
-    // The guard comes last, so that delayed instances count toward its limit.
-    const damped = this.#damper?.apply(wanted) ?? wanted;
-    return this.#guard?.apply(damped) ?? damped;
+    return wanted;
   }
 
   #overridden(service: Service): Service {

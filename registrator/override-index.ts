@@ -17,9 +17,10 @@ export class OverrideIndex {
 
   /** The current ID takes precedence. */
   find(service: Service): Override {
+    if (this.#overrides.size === 0) return {};
     const { name, id, consul } = service;
     const current = this.#overrides.get(`${name}/${id}`) ?? {};
-    if (consul === undefined || this.#overrides.size === 0) return current;
+    if (consul === undefined) return current;
     this.#withoutPort ??= groupBy(this.#overrides.keys(), stripPort);
     const paths = [...(this.#withoutPort.get(stripPort(`${name}/${id}`)) ?? []), `${name}/${consul.formerId ?? id}`];
     return paths

@@ -45,6 +45,7 @@ export class Reports implements RecordSource {
     const wanted = new Map<string, { readonly value: string }>();
     let failing = 0;
     for (const service of services) {
+      if (service.failures === undefined && service.state !== 'starting') continue;
       const key = `${FAILURES_PREFIX}${fullName(service)}`;
       const earlier = before.get(key);
       if ((service.failures ?? []).length > 0) {

@@ -7,6 +7,7 @@ import { LayoutError } from './template-layout.ts';
 export interface Entry {
   readonly value: string;
   readonly service: Service;
+  readonly layout: Layout;
   /** Whether a change of this key is reported as a change of the service. */
   readonly told: boolean;
 }
@@ -54,7 +55,7 @@ export function entriesOf(
         onFault(service, error.message);
       }
       if (pair !== undefined && !entries.has(pair.key)) {
-        entries.set(pair.key, { value: pair.value, service, told: at === 0 });
+        entries.set(pair.key, { value: pair.value, service, layout, told: at === 0 });
       }
     }
   }

@@ -11,8 +11,9 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
+import { fullName } from '../desired.ts';
+import type { Service } from '../service.ts';
 import type { Entry } from './entries.ts';
-import type { Layout } from './layouts.ts';
 import type { StoredPair } from './plan.ts';
 import { refusalText } from './refusal.ts';
 
@@ -40,7 +41,6 @@ export interface MarkerEvents {
 export class Markers {
   readonly #createWriter: () => MarkerWriter;
   #writer: MarkerWriter;
-  readonly #prefixes: readonly string[];
   readonly #log: Logger;
   readonly #onRetry: () => void;
   /** After a rejection, only the periodic comparison tries to publish again. */
@@ -51,13 +51,11 @@ export class Markers {
 
   constructor(
     { client, writer, isTransient, adoptsInstances = false }: MarkerOptions,
-    layouts: readonly Layout[],
     log: Logger,
     { onReset, onRetry }: MarkerEvents,
   ) {
     this.#createWriter = () => new MarkerWriter(client, writer, onReset);
     this.#writer = this.#createWriter();
-    this.#prefixes = layouts.filter(({ kind }) => kind !== undefined).map(({ root }) => root);
     this.#transient = isTransient ? client : undefined;
     this.#isOverdue = adoptsInstances;
     this.#log = log;
@@ -71,7 +69,8 @@ export class Markers {
   /** Runs before the instances are written. */
   async retract(desired: Desired, stored: Stored, isComplete: boolean, options: CallOptions): Promise<void> {
     if (this.#transient !== undefined) return;
-    const usable = this.#findUsable(desired, stored);
+    const usable = new Set<string>();
+    this.#forEachUsable(desired, stored, (service) => usable.add(fullName(service)));
     await this.#tolerate(async () => {
       await this.#writer.retract(usable, options);
       if (isComplete && this.#isOverdue) await this.#writer.retractInherited(usable, options);
@@ -120,17 +119,25 @@ export class Markers {
 
   #findUsable(desired: Desired, stored: Stored): Map<string, MarkedInstance> {
     const usable = new Map<string, MarkedInstance & { leases: Map<string, bigint> }>();
-    for (const [key, { service }] of desired) {
-      const fullName = `${service.name}/${service.id}`;
-      const prefix = this.#prefixes.find((each) => key === each + fullName);
-      const pair = stored.get(key);
-      if (prefix === undefined || !isUsable(service) || pair?.yielded) continue;
+    this.#forEachUsable(desired, stored, (service, prefix, pair) => {
       const { ip, port, protocol, attrs } = service;
-      const instance = usable.get(fullName) ?? { ip, port, protocol, attrs, leases: new Map() };
-      usable.set(fullName, instance);
+      const name = fullName(service);
+      const instance = usable.get(name) ?? { ip, port, protocol, attrs, leases: new Map() };
+      usable.set(name, instance);
       if (pair !== undefined) instance.leases.set(prefix, pair.lease);
-    }
+    });
     return usable;
+  }
+
+  #forEachUsable(
+    desired: Desired,
+    stored: Stored,
+    visit: (service: Service, prefix: string, pair: StoredPair | undefined) => void,
+  ): void {
+    for (const [key, { service, layout }] of desired) {
+      const pair = stored.get(key);
+      if (layout.kind !== undefined && isUsable(service) && !pair?.yielded) visit(service, layout.root, pair);
+    }
   }
 
   async #tolerate(work: () => Promise<void>): Promise<void> {

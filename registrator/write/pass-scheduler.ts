@@ -1,4 +1,6 @@
 /** Decides when the reconciler runs its next pass, and tracks the callers that wait for one. */
+import { RosterError } from '../../core/errors.ts';
+import { onAbort } from '../../lib/host/wait.ts';
 
 export interface PassTiming {
   /** Milliseconds for which changes are collected before they are written together. */
@@ -16,17 +18,19 @@ export class PassScheduler {
   readonly #waiting: (() => void)[] = [];
   /** How many callers were already waiting when the current pass began. */
   #covered = 0;
+  #onTrigger: (() => void) | undefined;
   #isDirty = true;
   #wake: (() => void) | undefined;
 
   constructor(timing: PassTiming, signal: AbortSignal) {
     this.#timing = timing;
     this.#signal = signal;
-    signal.addEventListener('abort', () => this.#wake?.(), { once: true });
+    onAbort(signal, () => this.#wake?.());
   }
 
   trigger(): void {
     this.#isDirty = true;
+    this.#onTrigger?.();
     this.#wake?.();
   }
 
@@ -46,6 +50,22 @@ export class PassScheduler {
     this.#isDirty = false;
     this.#covered = this.#waiting.length;
     return cause;
+  }
+
+  /** Runs reads that can wait for the next quiet period, and abandons them as soon as there is a change to write. */
+  async runWhileIdle(read: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    if (this.#isDirty) return;
+    const busy = new AbortController();
+    this.#onTrigger = () => busy.abort();
+    const forget = onAbort(this.#signal, this.#onTrigger);
+    try {
+      await read(busy.signal);
+    } catch (error) {
+      if (!busy.signal.aborted || !(error instanceof RosterError)) throw error;
+    } finally {
+      forget();
+      this.#onTrigger = undefined;
+    }
   }
 
   notePassed(): void {

@@ -65,6 +65,8 @@ export interface ReconcilerParts {
 
 /** Limit on attempts in a row while other agents take over the keys that are being written. */
 const ATTEMPTS_MAX = 10;
+/** With more keys, the periodic comparison takes so long that changes interrupt it instead of waiting. */
+const BLOCKING_VERIFY_KEYS_MAX = 1_000;
 
 /** Kubernetes agents attach their shared record to a lease of the reconciler. */
 const isManaged = (key: string): boolean => !key.startsWith(NODES_PREFIX);
@@ -128,7 +130,7 @@ export class Reconciler implements Writer {
       this.#wasReset = true;
     };
     const onRetry = (): void => this.trigger();
-    this.#markers = parts.markers && new Markers(parts.markers, options.layouts, log, { onReset, onRetry });
+    this.#markers = parts.markers && new Markers(parts.markers, log, { onReset, onRetry });
     this.#announcer = new Announcer(log, onChange);
     const { signal } = this.#stopping;
     const { callTimeoutMs, hostname } = options;
@@ -223,10 +225,11 @@ export class Reconciler implements Writer {
     const { signal } = this.#stopping;
     const backoff = new Backoff();
     for (;;) {
-      if ((await this.#scheduler.next()) === 'periodic') this.#verifyDue = true;
+      const isPeriodic = (await this.#scheduler.next()) === 'periodic';
       if (signal.aborted) return;
-      const verify = this.#verifyDue || this.#listDue;
+      const verify = isPeriodic || this.#verifyDue || this.#listDue;
       try {
+        if (isPeriodic) await this.#verifyPeriodically();
         await this.#passWithoutDenied(verify);
         backoff.reset();
         if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
@@ -247,6 +250,22 @@ export class Reconciler implements Writer {
         this.#parts.log[level]({ reason, waitMs }, 'cannot update registrations in the store; retrying');
         await sleep(waitMs, signal);
       }
+    }
+  }
+
+  async #verifyPeriodically(): Promise<void> {
+    if (this.#stored.pairs.size <= BLOCKING_VERIFY_KEYS_MAX) {
+      this.#verifyDue = true;
+      return;
+    }
+    try {
+      await this.#scheduler.runWhileIdle((signal) =>
+        this.#compare(this.#listPermitted(), false, true, this.#callOptions(signal)),
+      );
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      // The pass repeats the comparison, and handles outages and denials.
+      this.#verifyDue = true;
     }
   }
 
@@ -401,15 +420,20 @@ export class Reconciler implements Writer {
     // A doubt that arises during the read needs another one.
     this.#verifyDue = false;
     try {
-      await this.#compare(desired, relist, verify);
+      await this.#compare(desired, relist, verify, this.#callOptions());
     } catch (error) {
       this.#verifyDue ||= verify;
       throw error;
     }
   }
 
-  async #compare(desired: ReadonlyMap<string, Entry>, relist: boolean, verify: boolean): Promise<void> {
-    if (verify || this.#trouble !== '') await this.#markers?.verify(this.#callOptions());
+  async #compare(
+    desired: ReadonlyMap<string, Entry>,
+    relist: boolean,
+    verify: boolean,
+    options: CallOptions,
+  ): Promise<void> {
+    if (verify || this.#trouble !== '') await this.#markers?.verify(options);
     if (this.#wasReset) {
       this.#wasReset = false;
       // A restore can bring back the keys of previous runs, which must be taken over or removed as at startup.
@@ -419,15 +443,15 @@ export class Reconciler implements Writer {
     }
     if (this.#listDue || relist) {
       const leases = this.#leases.live.map(({ id }) => id);
-      const keys = (await listLeasedKeys(this.#parts.registry, leases, this.#callOptions())).filter(
+      const keys = (await listLeasedKeys(this.#parts.registry, leases, options)).filter(
         (key) => isManaged(key) && !isRecordKey(key) && this.#layouts.current.some(({ root }) => key.startsWith(root)),
       );
-      await this.#stored.verify(desired, this.#callOptions(), keys);
+      await this.#stored.verify(desired, options, keys);
       this.#listDue = false;
       if (relist) this.#relistAtMs = 0;
     } else if (verify) {
-      await this.#stored.verify(desired, this.#callOptions());
-      await this.#rivals.look(this.#callOptions());
+      await this.#stored.verify(desired, options);
+      await this.#rivals.look(options);
     }
   }
 
@@ -445,7 +469,7 @@ export class Reconciler implements Writer {
     this.#previousRun = undefined;
   }
 
-  #callOptions(): CallOptions {
-    return { signal: this.#stopping.signal, timeoutMs: this.#options.callTimeoutMs };
+  #callOptions(signal = this.#stopping.signal): CallOptions {
+    return { signal, timeoutMs: this.#options.callTimeoutMs };
   }
 }
