@@ -35,12 +35,12 @@ async function readObjects(api: KubernetesApi, reference: string, signal: AbortS
   const [, namespace, name] = /^(?:([a-z\d-]+)\/)?([a-z\d-]+)$/.exec(reference) ?? [];
   if (name === undefined) throw new UsageError(`invalid Service ${JSON.stringify(reference)}: expected NAMESPACE/NAME`);
   await readClusterUid(api, signal);
-  const named = await listAll(api, SERVICES, signal, { fieldSelector: `metadata.name=${name}` });
+  const named = await listAll(api, SERVICES, signal, { selectors: { fieldSelector: `metadata.name=${name}` } });
   const [match, other] = [...named.objects].filter(([key]) => namespace === undefined || key === reference);
   if (match === undefined) throw new UsageError(`Service "${reference}" not found`);
   const [key, service] = match;
   if (other !== undefined) throw new UsageError(`several namespaces have this Service; specify one, such as ${key}`);
-  const slices = await listAll(api, SLICES, signal, { labelSelector: `${SERVICE_LABEL}=${name}` });
+  const slices = await listAll(api, SLICES, signal, { selectors: { labelSelector: `${SERVICE_LABEL}=${name}` } });
   const nodes = await listAll(api, NODES, signal);
   return { service, slices: [...slices.objects.values()].filter((each) => each.service === key), nodes: nodes.objects };
 }

@@ -74,6 +74,11 @@ export class KubernetesSource implements Source {
     return { state: 'stale', cause: 'starting', reason: 'the first lists are incomplete', confirmedAt: undefined };
   }
 
+  /** Whether a {@link resync} is making progress. In a large cluster, the copy becomes stale meanwhile. */
+  get isResyncing(): boolean {
+    return this.#reflectors.some(({ isListing }) => isListing);
+  }
+
   get errors(): string[] {
     return [...this.#problems].flatMap(([service, problems]) => problems.map((problem) => `${service}: ${problem}`));
   }

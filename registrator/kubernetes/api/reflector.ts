@@ -7,6 +7,8 @@ import { type ApiObject, checkCount, keyOf, listAll, type Resource } from './res
 export const RETRY_MS = { first: 100, longest: 5_000 } as const;
 /** A watch that ends sooner has been cut short, and confirms nothing. */
 const WATCH_MS_MIN = 1_000;
+/** A list counts as stalled after this time without a page. */
+const PAGE_MS_MAX = 10_000;
 
 export interface ReflectorEvents<T> {
   onChange(key: string, before: T | undefined, after: T | undefined): void;
@@ -23,6 +25,7 @@ export class Reflector<T> {
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
   #round = new AbortController();
   #isListed = false;
+  #pageAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(api: KubernetesApi, resource: Resource<T>, events: ReflectorEvents<T>) {
     this.#api = api;
@@ -37,6 +40,11 @@ export class Reflector<T> {
   /** Whether a list has been read since the start or the last {@link relist}. */
   get isListed(): boolean {
     return this.#isListed;
+  }
+
+  /** Whether that list is still arriving. */
+  get isListing(): boolean {
+    return !this.#isListed && performance.now() - this.#pageAtMs < PAGE_MS_MAX;
   }
 
   relist(): void {
@@ -60,7 +68,10 @@ export class Reflector<T> {
   }
 
   async #list(signal: AbortSignal): Promise<string> {
-    const { objects, version } = await listAll(this.#api, this.#resource, signal);
+    const onPage = (): void => {
+      this.#pageAtMs = performance.now();
+    };
+    const { objects, version } = await listAll(this.#api, this.#resource, signal, { onPage });
     signal.throwIfAborted();
     for (const key of this.#objects.keys()) if (!objects.has(key)) this.#set(key, undefined);
     for (const [key, object] of objects) this.#set(key, object);

@@ -119,7 +119,7 @@ export async function listAll<T>(
   api: KubernetesApi,
   resource: Resource<T>,
   signal: AbortSignal,
-  selectors: Query = {},
+  { selectors, onPage }: { selectors?: Query; onPage?: () => void } = {},
 ): Promise<{ objects: Map<string, T>; version: string }> {
   const objects = new Map<string, T>();
   let query: Query = { ...selectors, limit: String(PAGE_ITEMS) };
@@ -130,6 +130,7 @@ export async function listAll<T>(
     if (!version || page.items === undefined) throw new ApiError(`${resource.path} did not return a list`);
     for (const item of page.items ?? []) objects.set(keyOf(item), resource.reduce(item));
     checkCount(resource, objects.size);
+    onPage?.();
     if (!next) return { objects, version };
     query = { ...query, continue: next };
   }

@@ -34,7 +34,7 @@ const YIELD_AFTER_MS = 7_000;
 
 export interface ReplicaParts {
   readonly client: Client;
-  readonly source: Pick<KubernetesSource, 'uid' | 'freshness' | 'resync'>;
+  readonly source: Pick<KubernetesSource, 'uid' | 'freshness' | 'resync' | 'isResyncing'>;
   readonly createReconciler: (target: WriteTarget) => Reconciler;
   readonly cluster: string;
   readonly ttlSeconds: number;
@@ -147,7 +147,7 @@ export class Replica implements Writer {
       this.#currentAtMs = performance.now();
       const end = new AbortController();
       this.#candidacy ??= { end, ended: this.#campaign(end) };
-    } else {
+    } else if (!this.#parts.source.isResyncing) {
       const isReplaceable =
         this.#shared.candidates.length > 1 && performance.now() - this.#currentAtMs > YIELD_AFTER_MS;
       if (!this.isLeader || isReplaceable) this.#candidacy?.end.abort();
@@ -161,7 +161,11 @@ export class Replica implements Writer {
       const leadership = await campaign(client, formatKubernetesElection(cluster), this.#name, options);
       this.#troubles.election = '';
       onAbort(leadership.lost, () => end.abort());
-      await this.#lead(leadership, end).finally(() => leadership.resign(this.#callOptions()));
+      try {
+        await this.#lead(leadership, end);
+      } finally {
+        await leadership.resign(this.#callOptions());
+      }
     } catch (error) {
       if (error !== end.signal.reason) this.#fail('election', error);
     } finally {
