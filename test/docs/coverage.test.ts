@@ -15,9 +15,11 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
 const isLeftOut = (page: string, commands: string) =>
   LEFT_OUT.some((block) => block.page === page && commands.startsWith(block.begins));
 
-/** Patterns for the pages that the tests in this folder follow. A variable in a path stands for any name. */
+/** Patterns for the pages that the tests follow. A variable in a path stands for any name. */
 const followed = readdirSync(join(ROOT, 'test/docs'))
   .filter((name) => name.endsWith('.test.ts'))
+  // This guide is tested with the other tests that need an API server.
+  .concat('../registrator/kubernetes/cluster.test.ts')
   .flatMap((name) => [
     ...readFileSync(join(ROOT, 'test/docs', name), 'utf8').matchAll(/(?:followPage|readRunbook)\(\s*['`]([^'`]+)/g),
   ])

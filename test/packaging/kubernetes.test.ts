@@ -39,6 +39,7 @@ describe('the Kubernetes manifests', () => {
     const { resources, images } = parse(readFileSync(`${KUBERNETES}kustomization.yaml`, 'utf8'));
     const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
     expect({ resources, tag: images[0].newTag }).toEqual({ resources: ['store.yaml', 'renderer.yaml'], tag: version });
+    expect(parse(readFileSync(`${KUBERNETES}agent/kustomization.yaml`, 'utf8')).images).toEqual(images);
   });
 
   it('have only fields that Kubernetes knows', () => {

@@ -1,0 +1,40 @@
+/** Relays to the real API server, like `kubectl proxy`, and can make that server expire a watch. */
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { get } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { pipeline } from 'node:stream';
+import { onTestFinished } from 'vitest';
+import type { Site } from './site.ts';
+
+export async function startExpiringProxy({ plane, token }: Site) {
+  const options = { ca: readFileSync(plane.caFile), headers: { authorization: `Bearer ${token}` }, agent: false };
+  let isExpiring = false;
+  let areListsBlocked = false;
+  const server = createServer((request, response) => {
+    const url = new URL(`https://127.0.0.1:${plane.port}${request.url}`);
+    const isWatch = url.searchParams.has('watch');
+    if (areListsBlocked && !isWatch) return void response.destroy();
+    if (isExpiring && isWatch && url.pathname.endsWith('/endpointslices')) {
+      isExpiring = false;
+      url.searchParams.set('resourceVersion', '1');
+    }
+    get(url, options, (upstream) => {
+      pipeline(upstream, response.writeHead(upstream.statusCode!), () => {});
+    }).on('error', () => response.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const kubeconfig = plane.writeKubeconfig({}, `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  writeFileSync(kubeconfig, readFileSync(kubeconfig, 'utf8').replace('https:', 'http:'));
+  return {
+    kubeconfig,
+    expireWatch(): void {
+      isExpiring = true;
+    },
+    blockLists(): void {
+      areListsBlocked = true;
+    },
+  };
+}

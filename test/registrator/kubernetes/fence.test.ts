@@ -1,0 +1,38 @@
+import { expect, it, vi } from 'vitest';
+import { Client } from '../../../client/client.ts';
+import { campaign } from '../../../client/recipes/election.ts';
+import { fenceClient } from '../../../registrator/kubernetes/replica/fence.ts';
+import { EtcdRegistry } from '../../../registrator/write/etcd-registry.ts';
+import { BATCH_KEYS_MAX, type Write } from '../../../registrator/write/registry.ts';
+import { startEtcd } from '../../support/etcd.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { startRoster } from '../../support/roster.ts';
+
+it.for(['Roster', 'etcd'])(
+  '%s applies full batches of the leader, and nothing from a deposed one',
+  async (kind, context) => {
+    const store = await (kind === 'etcd' ? startEtcd(requirePeers(context, 'etcd').etcd) : startRoster());
+    const client = new Client({ endpoints: [store.endpoint] });
+    context.onTestFinished(() => {
+      client.close();
+      return store.stop();
+    });
+    const leadership = await campaign(client, 'election', '', { ttlSeconds: 600 });
+    const onDeposed = vi.fn();
+    const fenced = fenceClient(client, leadership, onDeposed);
+    const registry = new EtcdRegistry(fenced);
+    const { ID: lease } = await client.leaseGrant(600);
+    const keys = Array.from({ length: BATCH_KEYS_MAX }, (_, n) => `/k/${n}`);
+    const puts = keys.map((key): Write => ({ kind: 'put', key, value: '', lease, holder: 0n }));
+    const deletes = keys.map((key): Write => ({ kind: 'delete', key, lease }));
+    for (const batch of [puts, deletes, puts]) expect(await registry.write(batch, {})).toBe(true);
+    expect(await registry.write(puts, {})).toBe(false);
+    expect(onDeposed).not.toHaveBeenCalled();
+
+    await leadership.resign();
+    await expect(registry.write(deletes, {})).rejects.toThrow('no longer the leader');
+    await expect(fenced.leaseRevoke(lease)).rejects.toThrow('no longer the leader');
+    expect(onDeposed).toHaveBeenCalled();
+    expect(await registry.list('/k/', {})).toHaveLength(BATCH_KEYS_MAX);
+  },
+);
