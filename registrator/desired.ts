@@ -120,7 +120,7 @@ export class DesiredState {
   /** Sets the overrides by {@link fullName}. */
   override(overrides: ReadonlyMap<string, Override>): void {
     const index = new OverrideIndex(overrides, (name) =>
-      [...this.#groups.values()].flat().some((each) => fullName(each) === name),
+      [...this.#listReported()].some((each) => fullName(each) === name),
     );
     this.onResume(
       (service) => this.#overrides.find(service).state !== undefined && index.find(service).state === undefined,
@@ -140,10 +140,14 @@ export class DesiredState {
     return this.#guard?.apply(damped) ?? damped;
   }
 
+  *#listReported(): Iterable<Service> {
+    for (const group of this.#groups.values()) yield* group;
+  }
+
   #merge(): Map<string, Service> {
     const wanted = new Map<string, Service>();
     const conflicts = new Set<string>();
-    for (const service of [...this.#groups.values()].flat()) {
+    for (const service of this.#listReported()) {
       const name = fullName(service);
       const holder = wanted.get(name);
       if (holder === undefined) wanted.set(name, this.#host.apply(this.#overridden(service)));

@@ -21,8 +21,8 @@ const help = `npm run bench -- kubernetes [options]     requires kube-apiserver 
 
 const SLICES = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
 const TIMEOUT_MS = 120_000;
-/** The renderer batches additions that follow another change within a second. */
-const ADDITION_PAUSE_MS = 1_100;
+/** The renderer paces additions at one per second, and the key of each layout can count as one. */
+const ADDITION_PAUSE_MS = 2_100;
 
 type Settings = Readonly<Record<'services' | 'endpoints' | 'changes' | 'pause' | 'idle', number>>;
 

@@ -197,7 +197,11 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Cli
   if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
   const settings = storeSettings(flags, env, log);
   const kubernetes = flags.kubernetes ? await openKubernetes(flags, options, env, log) : undefined;
-  if (kubernetes) options.sources = [kubernetes.source];
+  if (kubernetes) {
+    options.sources = [kubernetes.source];
+    // An EndpointSlice is a batch already.
+    options.coalesceMs = 0;
+  }
   const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) });
   try {
     if (kubernetes && !store.client) throw new UsageError('--kubernetes requires an etcd v3 store, not Redis');

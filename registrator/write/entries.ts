@@ -31,8 +31,11 @@ const pairs = new WeakMap<Service, Map<Layout, Pair | undefined>>();
 
 function pairOf(service: Service, layout: Layout): Pair | undefined {
   const known = pairs.get(service) ?? new Map<Layout, Pair | undefined>();
-  if (!known.has(layout)) pairs.set(service, known.set(layout, layout.pair(service)));
-  return known.get(layout);
+  const cached = known.get(layout);
+  if (cached !== undefined || known.has(layout)) return cached;
+  const pair = layout.pair(service);
+  pairs.set(service, known.set(layout, pair));
+  return pair;
 }
 
 /**
@@ -46,7 +49,7 @@ export function entriesOf(
 ): Map<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const service of services) {
-    for (const [at, layout] of layouts.entries()) {
+    for (const layout of layouts) {
       let pair: Pair | undefined;
       try {
         pair = pairOf(service, layout);
@@ -55,7 +58,7 @@ export function entriesOf(
         onFault(service, error.message);
       }
       if (pair !== undefined && !entries.has(pair.key)) {
-        entries.set(pair.key, { value: pair.value, service, layout, told: at === 0 });
+        entries.set(pair.key, { value: pair.value, service, layout, told: layout === layouts[0] });
       }
     }
   }
