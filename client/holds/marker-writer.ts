@@ -87,6 +87,18 @@ export class MarkerWriter {
   async retract(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
     const keys = this.#markerKeys().filter((key) => !usable.has(key.slice(MARKERS_PREFIX.length)));
     if (keys.length === 0) return;
+    const written = keys.filter((key) => this.#stored.get(key) !== undefined);
+    try {
+      await this.#delete(keys, options);
+    } catch (error) {
+      // One service that has lost its permission must not cause the instances of others to be held.
+      if (hasCode(error, 'PermissionDenied'))
+        for (const key of written) await this.#delete([key], options).catch(ignoreRejection);
+      throw error;
+    }
+  }
+
+  async #delete(keys: readonly string[], options: CallOptions): Promise<void> {
     for (const key of keys) this.#stored.set(key, undefined);
     await this.#commit(
       keys.map((key) => this.#ifOwn(key, del(key))),

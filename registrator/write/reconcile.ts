@@ -26,7 +26,7 @@ import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, Records } from './records.ts';
 import { ignoreDenial, refusalText } from './refusal.ts';
-import { listLeasedKeys, type Registry } from './registry.ts';
+import { isWritable, listLeasedKeys, type Registry } from './registry.ts';
 import { Rivals } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
@@ -67,6 +67,8 @@ export interface ReconcilerParts {
 const ATTEMPTS_MAX = 10;
 /** With more keys, the periodic comparison takes so long that changes interrupt it instead of waiting. */
 const BLOCKING_VERIFY_KEYS_MAX = 1_000;
+/** Constant changes postpone the periodic comparison by at most this long. */
+export const UNVERIFIED_MS_MAX = 300_000;
 
 /** Kubernetes agents attach their shared record to a lease of the reconciler. */
 const isManaged = (key: string): boolean => !key.startsWith(NODES_PREFIX);
@@ -99,6 +101,7 @@ export class Reconciler implements Writer {
    */
   #relistAtMs = 0;
   #verifyDue = true;
+  #verifiedMs = performance.now();
   #wasReset = false;
   #trouble = '';
   #finished: Promise<void> | undefined;
@@ -227,6 +230,7 @@ export class Reconciler implements Writer {
     for (;;) {
       const isPeriodic = (await this.#scheduler.next()) === 'periodic';
       if (signal.aborted) return;
+      this.#verifyDue ||= performance.now() - this.#verifiedMs > this.#options.verifyMs + UNVERIFIED_MS_MAX;
       const verify = isPeriodic || this.#verifyDue || this.#listDue;
       try {
         if (isPeriodic) await this.#verifyPeriodically();
@@ -341,7 +345,7 @@ export class Reconciler implements Writer {
     return this.#services.filter(this.#parts.desired(this.#layouts.current));
   }
 
-  /** Each repetition leaves out at least one more service or layout. */
+  /** Each repetition leaves out at least one more service, layout or key. */
   async #passWithoutDenied(isVerifying: boolean): Promise<void> {
     try {
       await this.#pass(isVerifying);
@@ -351,7 +355,8 @@ export class Reconciler implements Writer {
       const isExplained =
         (await this.#dropDeniedServices(withoutImplicit(current))) ||
         (await this.#dropDeniedLayout(error)) ||
-        (await this.#dropDeniedServices(current));
+        (await this.#dropDeniedServices(current)) ||
+        (await this.#dropDeniedLeftovers());
       if (!isExplained) throw error;
       await this.#passWithoutDenied(isVerifying);
     }
@@ -360,12 +365,35 @@ export class Reconciler implements Writer {
   async #dropDeniedServices(layouts: readonly Layout[]): Promise<boolean> {
     const [storedKey] = this.#stored.pairs.keys();
     const denied = await this.#services.blame(this.#listPermitted(), layouts, storedKey, this.#callOptions());
-    const keys = new Set(denied.flatMap((service) => listKeys(service, this.#layouts.current)));
+    const keys = denied.flatMap((service) => listKeys(service, this.#layouts.current));
+    this.#forgetDenied(
+      new Set(keys),
+      denied.map(({ name }) => name),
+    );
+    return denied.length > 0;
+  }
+
+  /** A service can lose its permission and its definition together, and its keys can then no longer be deleted. */
+  async #dropDeniedLeftovers(): Promise<boolean> {
+    const desired = this.#listPermitted();
+    const keys = new Set<string>();
+    for (const key of this.#stored.pairs.keys()) {
+      if (!desired.has(key) && !(await isWritable(this.#parts.registry, [key], this.#callOptions()))) keys.add(key);
+    }
+    if (keys.size === 0) return false;
+    this.#parts.log.warn({ keys: [...keys] }, 'no permission to delete keys; they will expire with their lease');
+    this.#forgetDenied(
+      keys,
+      Array.from(keys, (key) => key.split('/').at(-2) ?? ''),
+    );
+    return true;
+  }
+
+  #forgetDenied(keys: ReadonlySet<string>, serviceNames: readonly string[]): void {
     const leases = this.#stored.forget((key) => keys.has(key));
     if ([...leases].some((lease) => this.#leases.isOwn(lease))) this.#markers?.startOver();
     this.#abandon(leases);
-    for (const { name } of denied) this.#abandon(this.#records?.forget(name) ?? []);
-    return denied.length > 0;
+    for (const name of serviceNames) this.#abandon(this.#records?.forget(name) ?? []);
   }
 
   async #dropDeniedLayout(error: RosterError): Promise<boolean> {
@@ -453,6 +481,7 @@ export class Reconciler implements Writer {
       await this.#stored.verify(desired, options);
       await this.#rivals.look(options);
     }
+    if (verify) this.#verifiedMs = performance.now();
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {

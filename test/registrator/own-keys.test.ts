@@ -256,6 +256,21 @@ describe('a service without permission', () => {
       await expect.poll(() => list(root, `${prefix}web/`)).toEqual(['h1:web:81']);
   });
 
+  it('blocks no other service if it is deleted before the agent notices the revocation', async () => {
+    const { root, ctl, connection } = await startScopedStore();
+    await ctl('role add db');
+    await ctl('role grant-permission db readwrite / --prefix');
+    await ctl('user grant-role web db');
+    const { agent, set } = await start([service('web'), { ...service('db', 5432), reads: ['/a'] }], {}, connection);
+    await ctl('user revoke-role web db');
+    set([service('web', 81)]);
+    expect(await agent.flush(30_000)).toBe(true);
+    for (const prefix of ['/services/', MARKERS_PREFIX])
+      await expect.poll(() => list(root, `${prefix}web/`)).toContain('h1:web:81');
+    expect(await list(root, '/services/web/')).toEqual(['h1:web:81']);
+    expect(await list(root, `${MARKERS_PREFIX}web/`)).toEqual(['h1:web:81']);
+  });
+
   it('is told apart from a denied layout', async () => {
     const { root, ctl, connection } = await startScopedStore();
     await ctl('role add old');
