@@ -1,6 +1,5 @@
 /** Keeps the hold markers of one agent or program in the store. See model/services/hold-marker.ts. */
 
-import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue, LeaseTimeToLiveResponse, RequestOp } from '../../core/wire/messages.ts';
@@ -44,7 +43,7 @@ export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol
 export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
 
 /** A marker without its origin, or the value of an address record. */
-type Content = MarkerContent | string;
+type Content = (Pick<MarkedInstance, 'leases'> & Pick<MarkerContent, 'fixedMs'>) | string;
 
 interface Written {
   readonly content: Content;
@@ -175,7 +174,7 @@ export class MarkerWriter {
   /** Resolves with false if the store has lost the lease or the writer record. */
   async #write(wanted: ReadonlyMap<string, Content>, options: CallOptions): Promise<boolean> {
     if (this.#lease?.lost.aborted) return false;
-    const changed = [...wanted].filter(([key, content]) => !isDeepStrictEqual(this.#stored.get(key)?.content, content));
+    const changed = [...wanted].filter(([key, content]) => !isSame(this.#stored.get(key)?.content, content));
     const vacated = [...this.#stored.keys()].filter((key) => key.startsWith(ADDRESSES_PREFIX) && !wanted.has(key));
     if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
     // A lease survives an outage of the store, however long.
@@ -190,8 +189,9 @@ export class MarkerWriter {
     // Both stay in order if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
     const written = changed.map(([key, content]): [string, Written] => {
-      const text = typeof content === 'string' ? content : writeMarker({ ...content, writer: this.#writer, writtenMs });
-      return [key, { content, text }];
+      if (typeof content === 'string') return [key, { content, text: content }];
+      const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
+      return [key, { content, text: writeMarker({ ...content, leases, writer: this.#writer, writtenMs }) }];
     });
     this.#writtenMs = writtenMs;
     this.#isRecordDue = true;
@@ -316,8 +316,7 @@ function toContents(instances: MarkedInstances): Map<string, Content> {
   const contents = new Map<string, Content>();
   const addresses = new Map<string, string[]>();
   for (const [fullName, instance] of instances) {
-    const leases = Object.fromEntries([...instance.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
-    contents.set(MARKERS_PREFIX + fullName, { leases, fixedMs: readHoldAttribute(instance.attrs) });
+    contents.set(MARKERS_PREFIX + fullName, { leases: instance.leases, fixedMs: readHoldAttribute(instance.attrs) });
     if (instance.port === 0) continue;
     const key = formatAddressKey(instance);
     const names = addresses.get(key) ?? [];
@@ -326,6 +325,14 @@ function toContents(instances: MarkedInstances): Map<string, Content> {
   }
   for (const [key, names] of addresses) contents.set(key, writeAddressRecord(names));
   return contents;
+}
+
+/** Runs for every instance after each change, which is too often for a generic deep comparison. */
+function isSame(stored: Content | undefined, wanted: Content): boolean {
+  if (typeof stored !== 'object' || typeof wanted !== 'object') return stored === wanted;
+  if (stored.fixedMs !== wanted.fixedMs || stored.leases.size !== wanted.leases.size) return false;
+  for (const [prefix, lease] of wanted.leases) if (stored.leases.get(prefix) !== lease) return false;
+  return true;
 }
 
 /** The markers of the instances in an address record. An owner that is still running restores them. */
