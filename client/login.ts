@@ -13,6 +13,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 /** No login is attempted for this long after the server had too many. */
 const OVERLOAD_PAUSE_MS_MIN = 200;
 const OVERLOAD_PAUSE_MS_MAX = 10_000;
+/** A call waits this long for those pauses, which is enough for clients that start together behind one address. */
+const OVERLOAD_WAIT_MS_MAX = 2_000;
 
 export interface Credentials {
   /** With `password`: they are exchanged for a token before the first call. */
@@ -70,7 +72,18 @@ export class Login {
   }
 
   async #logIn(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
-    if (this.#overload !== undefined && performance.now() < this.#overload.untilMs) throw this.#overload.error;
+    const latestMs = performance.now() + Math.min(OVERLOAD_WAIT_MS_MAX, (deadline - Date.now()) / 2);
+    while (!this.#done) {
+      if (this.#overload !== undefined) {
+        if (this.#overload.untilMs > latestMs) throw this.#overload.error;
+        await sleep(Math.max(this.#overload.untilMs - performance.now(), 0), signal);
+        this.#overload = undefined;
+      }
+      await this.#attempt(endpoint, deadline, signal);
+    }
+  }
+
+  async #attempt(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
     try {
       const request = { name: this.#user!, password: currentPassword(this.#password) ?? '' };
@@ -78,8 +91,10 @@ export class Login {
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       if (error.status === GrpcStatus.DEADLINE_EXCEEDED) throw slow(endpoint, started, error);
-      if (error.code === 'RequestTooManyRequests')
+      if (error.code === 'RequestTooManyRequests') {
         this.#overload = { error, untilMs: performance.now() + this.#backoff.next() };
+        return;
+      }
       if (error.code !== 'AuthNotEnabled') throw error;
     }
     this.#backoff.reset();

@@ -33,12 +33,20 @@ it('pauses the logins of all calls after the server had too many', async () => {
     stream.on('error', () => {}).respond(headers, { endStream: true });
   });
   const { client } = await connect(server, { user: 'a', password: 'b', dialTimeoutMs: 30_000, timeoutMs: 30_000 });
-  const startMs = performance.now();
-  const clock = vi.spyOn(performance, 'now');
+  await Promise.all(Array.from({ length: 20 }, () => expect(client.get('a')).rejects.toThrow(message)));
+  // The shortest pauses are 0.2, 0.2, 0.4 and 0.8 s, and a call waits for 2 s.
+  expect(logins).toBeLessThanOrEqual(5);
+});
+
+it('retries a login that the server had no room for', async () => {
+  const errors = [rosterError('RequestTooManyRequests'), rosterError('AuthFailed')];
+  const server = createHttp2Server().on('stream', (stream) => {
+    const { status, message } = errors.shift()!;
+    const headers = { 'content-type': 'application/grpc', 'grpc-status': status, 'grpc-message': message };
+    stream.on('error', () => {}).respond(headers, { endStream: true });
+  });
+  const { client } = await connect(server, { user: 'a', password: 'b', dialTimeoutMs: 30_000, timeoutMs: 30_000 });
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
   onTestFinished(() => clock.mockRestore());
-  for (const round of [1, 2]) {
-    clock.mockReturnValue(startMs + round * 1_000);
-    for (let call = 0; call < 5; call++) await expect(client.get('a')).rejects.toThrow(message);
-    expect(logins).toBe(round);
-  }
+  await expect(client.get('a')).rejects.toMatchObject({ code: 'AuthFailed' });
 });
