@@ -11,6 +11,8 @@ import type { Socket } from 'node:net';
 export const WAIT_MS_MAX = 25_000;
 /** A steady stream of connections still leaves one handshake for this many. */
 export const ACCEPTS_PER_HANDSHAKE_MAX = 8;
+/** Health probes and operators must get through any backlog of requests. */
+export const YIELD_MS_MAX = 250;
 /** A socket is no longer read after this much, which is more than any ClientHello. */
 const EARLY_BYTES_MAX = 16 * 1024;
 
@@ -36,19 +38,27 @@ export class HandshakeQueue {
     this.#requests = requests;
   }
 
-  add(socket: Socket): void {
+  /** Closes the socket if it sends nothing for `silenceMs`. */
+  add(socket: Socket, silenceMs: number): void {
     if (socket.destroyed) return;
-    const timer = setTimeout(() => socket.destroy(), WAIT_MS_MAX);
+    let timer = setTimeout(() => socket.destroy(), silenceMs);
     // Only a socket that is being read reports that its client has left.
     let early = Buffer.alloc(0);
     const onData = (chunk: Buffer): void => {
+      // A handshake that began before its ClientHello would do its work later, together with any number of others.
+      if (early.length === 0) {
+        clearTimeout(timer);
+        timer = setTimeout(() => socket.destroy(), WAIT_MS_MAX);
+        this.#waiting.push(begin);
+        this.#schedule();
+      }
       early = Buffer.concat([early, chunk]);
       if (early.length > EARLY_BYTES_MAX) socket.pause();
     };
     const leave = (): void => {
       clearTimeout(timer);
       socket.off('data', onData).off('close', leave);
-      this.#waiting.splice(this.#waiting.lastIndexOf(begin), 1);
+      if (early.length > 0) this.#waiting.splice(this.#waiting.lastIndexOf(begin), 1);
     };
     const begin = (): void => {
       leave();
@@ -59,13 +69,12 @@ export class HandshakeQueue {
       }
     };
     socket.on('data', onData).on('close', leave).resume();
-    this.#waiting.push(begin);
     this.#accepts++;
     this.#schedule();
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0) return;
+    if (this.#isScheduled) return;
     this.#isScheduled = true;
     setImmediate(this.#endTurn);
   }
@@ -74,15 +83,27 @@ export class HandshakeQueue {
     const isAccepting = this.#accepts > this.#earlierAccepts && this.#accepts < ACCEPTS_PER_HANDSHAKE_MAX;
     this.#earlierAccepts = this.#accepts;
     if (isAccepting) setImmediate(this.#endTurn);
-    else if (this.#requests?.admit() === false) this.#requests.add(this.#beginNewest);
+    else if (this.#waiting.length > 0 && this.#requests?.admit() === false) this.#yieldTo(this.#requests);
     else this.#beginNewest();
   };
 
-  readonly #beginNewest = (): void => {
+  #yieldTo(requests: RequestBacklog): void {
+    let hasBegun = false;
+    const begin = (): void => {
+      if (hasBegun) return;
+      hasBegun = true;
+      clearTimeout(timer);
+      this.#beginNewest();
+    };
+    const timer = setTimeout(begin, YIELD_MS_MAX);
+    requests.add(begin);
+  }
+
+  #beginNewest(): void {
     this.#isScheduled = false;
     this.#accepts = 0;
     this.#earlierAccepts = 0;
     this.#waiting.at(-1)?.();
-    this.#schedule();
-  };
+    if (this.#waiting.length > 0) this.#schedule();
+  }
 }

@@ -114,7 +114,9 @@ class PortListener implements Listener {
         onRefused,
       });
       const handshakes = new HandshakeQueue((socket) => secure.emit('connection', socket), options.requests);
-      this.server = createNetServer({ noDelay: true }, (socket) => handshakes.add(socket));
+      this.server = createNetServer({ noDelay: true }, (socket) =>
+        handshakes.add(socket, this.#limits.tlsHandshakeTimeoutMs),
+      );
       this.server.once('close', () => secure.close());
     }
     // The raw sockets: with TLS they exist before the handshake ends, and even if it fails.
