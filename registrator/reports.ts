@@ -79,7 +79,7 @@ function failureRecord(service: Service, agent: string): FailureRecord {
   return {
     since: isoTime(failures[0]!.sinceMs),
     address: formatEndpoint(service),
-    agent,
+    agent: service.node ?? agent,
     host: service.node ?? agent,
     zone: zone === undefined ? undefined : safeText(zone),
     held: service.held,

@@ -29,7 +29,7 @@ export interface FailureRecord {
   readonly since: string;
   /** `ip:port` of the instance. */
   readonly address: string;
-  /** The node id of the agent, with which the default ids of its services begin. */
+  /** The node of the instance: the agent's node ID, or the Kubernetes node of a pod. */
   readonly agent: string;
   /** The same as `agent`. Before 0.3.0, the operating system's host name. */
   readonly host: string;

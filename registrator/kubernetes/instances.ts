@@ -1,13 +1,15 @@
 /** Turns a Service into instances. They depend only on Kubernetes objects and flags, so all replicas agree on them. */
+
 import { parseBoolean } from '../../lib/flags/boolean.ts';
 import { isOneOf } from '../../model/json.ts';
-import { formatDefaultId, readWeightAttribute } from '../../model/services/instance.ts';
+import { formatDefaultId } from '../../model/services/instance.ts';
 import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../metadata/naming.ts';
 import { namedPorts, portSettings, type Settings } from '../metadata/settings.ts';
 import type { Service } from '../service.ts';
 import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
 import type { KubePort, KubeService } from './api/resources.ts';
 import { findTargets, type ServiceObjects } from './targets.ts';
+import { isWeight } from './weights.ts';
 
 const REGISTER = 'roster.register';
 
@@ -129,7 +131,7 @@ function listWarnings(service: KubeService, ports: readonly PortOutcome[]): stri
       if (/^(?:id|addresses|check_.*)$/.test(key)) warnings.add(`${source} is ignored: it applies only to containers`);
     }
     const attrs = instances[0]?.attrs;
-    if (attrs?.weight !== undefined && readWeightAttribute(attrs) !== Number(attrs.weight)) {
+    if (attrs?.weight !== undefined && !isWeight(attrs.weight)) {
       warnings.add(`${settings.get('weight')?.source} is ignored: it must be a non-negative integer`);
     }
   }

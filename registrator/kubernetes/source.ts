@@ -1,4 +1,5 @@
 /** Joins Services, EndpointSlices and Nodes, and reports one group per Service. Reports nothing until all are listed. */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -21,6 +22,7 @@ import {
 } from './api/resources.ts';
 import { ApiFreshness } from './freshness.ts';
 import { describeService, type InstanceOptions, type ServiceOutcome } from './instances.ts';
+import { keepValidWeights } from './weights.ts';
 
 export class KubernetesSource implements Source {
   readonly name = 'kubernetes';
@@ -32,8 +34,9 @@ export class KubernetesSource implements Source {
   readonly #services: Reflector<KubeService>;
   readonly #slices: Reflector<KubeSlice>;
   readonly #nodes: Reflector<KubeNode>;
-  /** By `<namespace>/<name>` of the Service, like the next three. */
+  /** By `<namespace>/<name>` of the Service, like the next four. */
   readonly #slicesByService = new SetIndex<KubeSlice>();
+  readonly #corrected = new Map<string, KubeService>();
   readonly #reported = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
   readonly #changed = new Set<string>();
@@ -49,7 +52,12 @@ export class KubernetesSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#freshness = new ApiFreshness(log);
-    this.#services = this.#reflect(SERVICES, (key) => this.#changed.add(key));
+    this.#services = this.#reflect(SERVICES, (key, before, after) => {
+      const corrected = after && keepValidWeights(after, this.#corrected.get(key) ?? before);
+      if (corrected && corrected !== after) this.#corrected.set(key, corrected);
+      else this.#corrected.delete(key);
+      this.#changed.add(key);
+    });
     this.#slices = this.#reflect(SLICES, (_key, before, after) => {
       if (before) this.#slicesByService.delete(before.service, before);
       if (after) this.#slicesByService.add(after.service, after);
@@ -152,12 +160,13 @@ export class KubernetesSource implements Source {
   }
 
   #report(key: string): void {
-    const service = this.#services.objects.get(key);
     const slices = [...this.#slicesByService.get(key)];
-    const outcome = service && describeService({ service, slices, nodes: this.#nodes.objects }, this.#options);
+    const [outcome, corrected = outcome] = [this.#services.objects.get(key), this.#corrected.get(key)].map(
+      (service) => service && describeService({ service, slices, nodes: this.#nodes.objects }, this.#options),
+    );
     this.#noteProblems(key, outcome === undefined ? [] : listProblems(outcome));
     const before = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
-    const instances = (outcome?.ports ?? [])
+    const instances = (corrected?.ports ?? [])
       .flatMap((port) => port.instances)
       .map((instance) => continueInstance(before.get(fullName(instance)), instance));
     if (instances.length > 0) this.#reported.set(key, instances);

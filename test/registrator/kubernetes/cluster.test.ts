@@ -94,6 +94,11 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       tags: ['blue'],
       attrs: { zone: 'z2', cluster: 'east', namespace: 'default' },
     });
+    for (const typo of ['O', '0.5']) {
+      await site.kubectl('annotate', '--overwrite', 'service', 'shop', `roster.weight=${typo}`, `roster.tags=${typo}`);
+      await expect.poll(async () => (await site.instances('shop'))[1]).toMatchObject({ weight: 3, tags: [typo] });
+    }
+    expect(await agent.get('/ready')).toContain('invalid service definitions: 1');
     expect(await site.ctl('failing')).toMatchObject({ code: 0 });
     expect(await site.ctl('service', 'drain', 'shop', '--node', 'n2')).toMatchObject({ code: 0 });
     await site.lists('shop', [...up(1), '10.244.0.2:8080 draining']);
@@ -101,7 +106,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await site.setPodStatus('shop-2', '10.244.0.2', false);
     await site.plane.request('DELETE', `${CORE}/pods/shop-1`);
     await site.lists('shop', ['10.244.0.1:8080 draining', '10.244.0.2:8080 failing']);
-    await expect.poll(async () => (await site.ctl('failing', 'shop')).stdout).toContain('not ready');
+    await expect.poll(async () => (await site.ctl('failing', 'shop')).stdout).toMatch(/on n2.*not ready/s);
     expect((await fetch(`${agent.url}/services/shop/x/maintenance`, { method: 'PUT' })).status).toBe(409);
     await site.kubectl('annotate', 'service', 'shop', 'roster.register-');
     await site.lists('shop', []);
