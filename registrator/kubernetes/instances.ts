@@ -1,17 +1,15 @@
 /** Turns a Service into instances. They depend only on Kubernetes objects and flags, so all replicas agree on them. */
-
 import { parseBoolean } from '../../lib/flags/boolean.ts';
 import { isOneOf } from '../../model/json.ts';
-import { formatDefaultId } from '../../model/services/instance.ts';
+import { formatDefaultId, readWeightAttribute } from '../../model/services/instance.ts';
 import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../metadata/naming.ts';
 import { namedPorts, portSettings, type Settings } from '../metadata/settings.ts';
 import type { Service } from '../service.ts';
 import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
 import type { KubePort, KubeService } from './api/resources.ts';
 import { findTargets, type ServiceObjects } from './targets.ts';
-import { isWeight } from './weights.ts';
 
-const REGISTER = 'roster.register';
+export const REGISTER = 'roster.register';
 
 export interface InstanceOptions {
   readonly cluster: string;
@@ -63,6 +61,16 @@ export function describeService(objects: ServiceObjects, options: InstanceOption
     }
   });
   return { ports, warnings: listWarnings(service, ports) };
+}
+
+/** Whether a mistake costs the Service instances, or resets their weight. */
+export function isInvalid({ omission, ports }: ServiceOutcome): boolean {
+  return omission?.isError ?? ports.some((port) => port.omission?.isError ?? hasInvalidWeight(port));
+}
+
+function hasInvalidWeight({ instances }: Pick<PortOutcome, 'instances'>): boolean {
+  const attrs = instances[0]?.attrs;
+  return attrs?.weight !== undefined && readWeightAttribute(attrs) !== Number(attrs.weight);
 }
 
 function findOmission({ annotations, labels, type, ports }: KubeService): Omission | undefined {
@@ -130,8 +138,7 @@ function listWarnings(service: KubeService, ports: readonly PortOutcome[]): stri
     for (const [key, { source }] of settings) {
       if (/^(?:id|addresses|check_.*)$/.test(key)) warnings.add(`${source} is ignored: it applies only to containers`);
     }
-    const attrs = instances[0]?.attrs;
-    if (attrs?.weight !== undefined && !isWeight(attrs.weight)) {
+    if (hasInvalidWeight({ instances })) {
       warnings.add(`${settings.get('weight')?.source} is ignored: it must be a non-negative integer`);
     }
   }

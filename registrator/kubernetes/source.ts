@@ -21,8 +21,8 @@ import {
   SLICES,
 } from './api/resources.ts';
 import { ApiFreshness } from './freshness.ts';
-import { describeService, type InstanceOptions, type ServiceOutcome } from './instances.ts';
-import { keepValidWeights } from './weights.ts';
+import { describeService, type InstanceOptions, isInvalid, REGISTER, type ServiceOutcome } from './instances.ts';
+import type { ServiceObjects } from './targets.ts';
 
 export class KubernetesSource implements Source {
   readonly name = 'kubernetes';
@@ -36,7 +36,7 @@ export class KubernetesSource implements Source {
   readonly #nodes: Reflector<KubeNode>;
   /** By `<namespace>/<name>` of the Service, like the next four. */
   readonly #slicesByService = new SetIndex<KubeSlice>();
-  readonly #corrected = new Map<string, KubeService>();
+  readonly #lastValid = new Map<string, KubeService['annotations']>();
   readonly #reported = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
   readonly #changed = new Set<string>();
@@ -52,12 +52,7 @@ export class KubernetesSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#freshness = new ApiFreshness(log);
-    this.#services = this.#reflect(SERVICES, (key, before, after) => {
-      const corrected = after && keepValidWeights(after, this.#corrected.get(key) ?? before);
-      if (corrected && corrected !== after) this.#corrected.set(key, corrected);
-      else this.#corrected.delete(key);
-      this.#changed.add(key);
-    });
+    this.#services = this.#reflect(SERVICES, (key) => this.#changed.add(key));
     this.#slices = this.#reflect(SLICES, (_key, before, after) => {
       if (before) this.#slicesByService.delete(before.service, before);
       if (after) this.#slicesByService.add(after.service, after);
@@ -160,18 +155,30 @@ export class KubernetesSource implements Source {
   }
 
   #report(key: string): void {
+    const service = this.#services.objects.get(key);
     const slices = [...this.#slicesByService.get(key)];
-    const [outcome, corrected = outcome] = [this.#services.objects.get(key), this.#corrected.get(key)].map(
-      (service) => service && describeService({ service, slices, nodes: this.#nodes.objects }, this.#options),
-    );
-    this.#noteProblems(key, outcome === undefined ? [] : listProblems(outcome));
+    if (service?.annotations[REGISTER] === undefined) this.#lastValid.delete(key);
+    if (service === undefined) this.#noteProblems(key, []);
+    const outcome = service && this.#describe(key, { service, slices, nodes: this.#nodes.objects });
     const before = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
-    const instances = (corrected?.ports ?? [])
+    const instances = (outcome?.ports ?? [])
       .flatMap((port) => port.instances)
       .map((instance) => continueInstance(before.get(fullName(instance)), instance));
     if (instances.length > 0) this.#reported.set(key, instances);
     else if (!this.#reported.delete(key)) return;
     this.#sink?.set(`kubernetes:${key}`, instances);
+  }
+
+  /** As with definition files, a typo must neither empty a service nor put its pods with weight 0 into use. */
+  #describe(key: string, objects: ServiceObjects): ServiceOutcome {
+    const outcome = describeService(objects, this.#options);
+    if (!isInvalid(outcome)) this.#lastValid.set(key, objects.service.annotations);
+    const annotations = isInvalid(outcome) ? this.#lastValid.get(key) : undefined;
+    const kept =
+      annotations && describeService({ ...objects, service: { ...objects.service, annotations } }, this.#options);
+    const isKept = kept !== undefined && kept.omission === undefined && !isInvalid(kept);
+    this.#noteProblems(key, listProblems(outcome, isKept ? 'keeping its last valid annotations' : 'not registered'));
+    return isKept ? kept : outcome;
   }
 
   #noteProblems(service: string, problems: readonly string[]): void {
@@ -184,10 +191,10 @@ export class KubernetesSource implements Source {
   }
 }
 
-function listProblems({ omission, ports, warnings }: ServiceOutcome): string[] {
-  if (omission?.isError) return [`not registered: ${omission.reason}`];
+function listProblems({ omission, ports, warnings }: ServiceOutcome, effect: string): string[] {
+  if (omission?.isError) return [`${effect}: ${omission.reason}`];
   const errors = ports.flatMap((each) =>
-    each.omission?.isError ? `${each.port} is not registered: ${each.omission.reason}` : [],
+    each.omission?.isError ? `${each.port} is ${effect}: ${each.omission.reason}` : [],
   );
   return [...errors, ...warnings];
 }

@@ -52,10 +52,14 @@ export function endpoints(
     return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);
   });
   app.get('/ready', (context) => {
-    const trouble = agent.writes.trouble || [...agent.writes.denials.values()].join('\n');
+    const denials = [...agent.writes.denials.values()];
+    // Anyone can annotate a Service, and an unready replica would block the eviction of the other.
+    const tolerated = counts.kubernetes === undefined ? [] : denials.splice(0);
+    const trouble = agent.writes.trouble || denials.join('\n');
     const { length: errors } = agent.definitionErrors();
-    const warning = errors === 0 ? '' : `warning: invalid service definitions: ${errors}; see the agent's log\n`;
-    if (ready && trouble === '') return context.text(`ready\n${warning}`);
+    if (errors > 0) tolerated.push(`invalid service definitions: ${errors}; see the agent's log`);
+    if (ready && trouble === '')
+      return context.text(`ready\n${tolerated.map((each) => `warning: ${each}\n`).join('')}`);
     const reason = trouble || describeKubernetes(readers().kubernetes) || 'not all services are registered yet';
     return context.text(`${reason}\n`, 503);
   });

@@ -75,7 +75,7 @@ export class Replica implements Writer {
 
   get status(): WriteStatus {
     const status = this.#term?.reconciler.status;
-    const trouble = status?.trouble || this.#troubles.poll || this.#troubles.election;
+    const trouble = status?.trouble || this.#troubles.poll || this.#troubles.election || this.#describeVacancy();
     return { denials: new Map(), transactions: 0, keys: 0, leases: 0, ...status, trouble };
   }
 
@@ -215,6 +215,12 @@ export class Replica implements Writer {
   async #readShared(signal: AbortSignal): Promise<SharedState> {
     this.#shared = await readSharedState(this.#parts.client, this.#parts.cluster, this.#callOptions(signal));
     return this.#shared;
+  }
+
+  #describeVacancy(): string {
+    const { freshness } = this.#parts.source;
+    const isVacant = freshness.state === 'stale' && this.#shared?.candidates.length === 0;
+    return isVacant ? `no replica can lead while kubernetes is stale: ${freshness.reason}` : '';
   }
 
   #findConflict(): string | undefined {

@@ -94,11 +94,18 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       tags: ['blue'],
       attrs: { zone: 'z2', cluster: 'east', namespace: 'default' },
     });
-    for (const typo of ['O', '0.5']) {
-      await site.kubectl('annotate', '--overwrite', 'service', 'shop', `roster.weight=${typo}`, `roster.tags=${typo}`);
-      await expect.poll(async () => (await site.instances('shop'))[1]).toMatchObject({ weight: 3, tags: [typo] });
+    const valid = await site.revisions();
+    for (const [name, typo, value] of [
+      ['weight', 'O', '3'],
+      ['address', 'NodePort', 'pod'],
+      ['register', 'ture', 'true'],
+    ]) {
+      await site.kubectl('annotate', '--overwrite', 'service', 'shop', `roster.${name}=${typo}`);
+      await expect.poll(() => agent.get('/ready')).toContain('invalid service definitions: 1');
+      await site.kubectl('annotate', '--overwrite', 'service', 'shop', `roster.${name}=${value}`);
+      await expect.poll(() => agent.get('/ready')).toBe('ready\n');
     }
-    expect(await agent.get('/ready')).toContain('invalid service definitions: 1');
+    expect(await site.revisions()).toEqual(valid);
     expect(await site.ctl('failing')).toMatchObject({ code: 0 });
     expect(await site.ctl('service', 'drain', 'shop', '--node', 'n2')).toMatchObject({ code: 0 });
     await site.lists('shop', [...up(1), '10.244.0.2:8080 draining']);
@@ -111,6 +118,15 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await site.kubectl('annotate', 'service', 'shop', 'roster.register-');
     await site.lists('shop', []);
     expect(agent.actor.errors).not.toMatch(/permission denied|forbidden/);
+  });
+
+  it('stays ready if a Service is outside the scope of its user', async () => {
+    await site.ctl(...'user add scoped:secret --preset agent --node east --service ours'.split(' '));
+    await deploy('ours', 1);
+    await deploy('theirs', 2);
+    const agent = await site.startAgent('--user=scoped:secret');
+    await site.lists('ours', up(1));
+    await expect.poll(() => agent.get('/ready')).toMatch(/^ready\nwarning: permission denied for service theirs/);
   });
 
   it('registers node ports and load balancers, and explains omissions', async () => {
@@ -152,7 +168,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     });
     site.actors.push(actor);
     const agent = new AgentProcess(actor, `http://${listen}`);
-    await expect.poll(() => agent.get('/ready')).toContain('401 Unauthorized');
+    await expect.poll(() => agent.get('/ready')).toMatch(/^no replica can lead.*401 Unauthorized/);
     writeFileSync(join(account, 'token'), site.token);
     await agent.ready();
   });
