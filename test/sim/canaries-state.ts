@@ -205,7 +205,7 @@ export const STATE_CANARIES: readonly Canary[] = [
   {
     name: 'a lease that can be renewed after its time (PR 20615)',
     patches: [
-      { file: 'core/lease/lessor', find: 'if (lease.expiresAtMs <= now)', replace: 'if (lease.expiresAtMs < 0)' },
+      { file: 'core/lease/lessor', find: 'if (this.#expiryMs(lease) <= now)', replace: 'if (lease.expiresAtMs < 0)' },
     ],
     settings: { leases: 0.7, clients: 5, thinkMs: 30 },
     checkers: ['leases'],
