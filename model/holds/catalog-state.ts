@@ -251,6 +251,7 @@ export class CatalogState {
       this.#unindex(instance, tracked);
       this.#index(list, tracked);
     }
+    this.#supersedeDuplicates(list, dirty, nowMs);
     for (const tracked of list.applyRules(this.records.describeList(list.name), arrived, nowMs)) dirty.add(tracked);
 
     const timed = this.#timed.get(list) ?? new Set<TrackedInstance>();
@@ -282,6 +283,19 @@ export class CatalogState {
       if (other.absence === undefined && other.record.modified >= created) continue;
       other.supersededMs = nowMs;
       this.#touch(list, other);
+    }
+  }
+
+  /** A renamed host or cluster registers its addresses twice. Holding one copy would undo a drain of the other. */
+  #supersedeDuplicates(list: InstanceList, changed: Iterable<TrackedInstance>, nowMs: number): void {
+    if (!list.hasMissing) return;
+    const instances = Array.from(changed, ({ instance }) => instance).filter(({ port }) => port !== 0);
+    for (const address of new Set(instances.map(addressOf))) {
+      const copies = [...(this.#byAddress.get(address) ?? [])].flatMap(([each, owner]) => (owner === list ? each : []));
+      const registered = copies.filter(({ absence }) => absence === undefined);
+      for (const each of copies) {
+        if (each.absence && registered.some((other) => other.standsInFor(each, nowMs))) each.supersededMs = nowMs;
+      }
     }
   }
 

@@ -9,8 +9,6 @@ import { Vacancies } from './vacancies.ts';
 export const EXPIRY_WINDOW_MS = 60_000;
 /** Expiries this close together are treated as if they had arrived in one batch. */
 const SIMULTANEOUS_MS = 500;
-/** How long a registration of the same address excludes a hold. It can precede the expiry by a TTL. */
-const SUPERSEDED_MS = 120_000;
 /** Fewer unmarked instances often stop together on purpose, as in a restart. */
 const GUARDED_MIN = 3;
 
@@ -59,6 +57,10 @@ export class InstanceList {
   /** Includes reserves, and those that are hidden for now. The latest expiry comes first. */
   get held(): readonly MissingInstance[] {
     return this.#held;
+  }
+
+  get hasMissing(): boolean {
+    return this.#missing.size > 0;
   }
 
   /** Returns the matching registered instances in any state, followed by the held ones that fill the list. */
@@ -209,7 +211,7 @@ export class InstanceList {
   #keptUntilMs(tracked: MissingInstance, facts: ListFacts): number {
     const { instance, mark, absence } = tracked;
     const isRemoved = mark === undefined ? tracked.isFromDisk : mark.state === 'retracted' || mark.fixedMs === 0;
-    const isSuperseded = tracked.supersededMs > absence.sinceMs - SUPERSEDED_MS;
+    const isSuperseded = tracked.isSuperseded(absence.sinceMs);
     if (isRemoved || isSuperseded || !isUsable(instance) || tracked.unprovenUntilMs > 0) return 0;
     if (facts.isDrained(instance.id)) return 0;
     if (absence.phase === 'held' || absence.phase === 'reserved') return absence.sinceMs + this.#holdMs(tracked);

@@ -1,14 +1,18 @@
 /** What a reader knows about one instance: its records in the store, its hold marker, and whether it has gone missing. */
+
 import { isUsable } from '../services/catalog.ts';
 import type { HoldMarker, MarkerOrigin } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
+import { listGroups } from './reserves.ts';
 
 /**
  * The layouts arrive on separate watches. An instance keeps its tags and attributes this long while only its `address`
  * record exists.
  */
 const DETAILS_GRACE_MS = 10_000;
+/** How long a registration of the same address excludes a hold. It can precede the expiry by a TTL. */
+const SUPERSEDED_MS = 120_000;
 
 /** The value and metadata of an instance's key. */
 export interface StoredValue {
@@ -118,6 +122,20 @@ export class TrackedInstance {
   /** Whether it is registered, usable and known to be more than a leftover. */
   get isServing(): boolean {
     return this.absence === undefined && isUsable(this.instance) && this.unprovenUntilMs === 0;
+  }
+
+  isSuperseded(atMs: number): boolean {
+    return this.supersededMs > atMs - SUPERSEDED_MS;
+  }
+
+  /** Whether its agent reports on the address of `missing`, for every list that `missing` was in. */
+  standsInFor(missing: TrackedInstance, nowMs: number): boolean {
+    if (this.absence !== undefined || this.record.lease === missing.record.lease) return false;
+    if (this.isFromDisk || this.unprovenUntilMs > 0 || this.isSuperseded(nowMs)) return false;
+    // It may be about to expire in the same outage.
+    if (isUsable(this.instance) && (this.mark?.state !== 'present' || this.mark.fixedMs === 0)) return false;
+    const groups = listGroups(this.instance);
+    return listGroups(missing.instance).every((group) => groups.includes(group));
   }
 
   put(record: Registration): void {

@@ -204,6 +204,42 @@ describe('expired instances', () => {
     expect(reader.put('/services/', 'x', { name: 'db', port: portOf('c') }).list()).toBe('d*');
   });
 
+  describe('whose address is also registered under another ID', () => {
+    const port = portOf('a');
+    const both = (a?: Details) => new Reader().register('a', a).register('b', { port }).wait(600_000);
+    const drain = (reader: Reader) =>
+      reader.record('b', undefined).put('/catalog/', 'b', { port, state: 'draining' }).delete('/services/', 'b');
+
+    it('do not undo the drain or removal of that instance', () => {
+      expect(drain(both().expire('a')).probe('a', 'open').guarded()).toBe('');
+      expect(drain(both()).expire('a').probe('a', 'open').guarded()).toBe('');
+      expect(both().expire('a').remove('b').probe('a', 'open').guarded()).toBe('');
+    });
+
+    it('leave the address listed if both expire', () => {
+      expect(both().expire('a').wait(1_000).expire('b').list()).toBe('b*');
+      expect(both().expire('ab').list()).toBe('a* b*');
+    });
+
+    it('are held if the other instance lacks their tags, cannot be held, or is a leftover', () => {
+      expect(
+        both({ tags: ['blue'] })
+          .expire('a')
+          .list('blue'),
+      ).toBe('a*');
+      const unmarked = new Reader('a').registerUnmarked('b', { port }).wait(600_000);
+      expect(unmarked.expire('a').expire('b').list()).toBe('a*');
+      const failing = { port, state: 'failing' };
+      expect(
+        new Reader('a')
+          .put('/catalog/', 'b', { ...failing, isReset: true })
+          .expire('a')
+          .guarded(),
+      ).toBe('a*');
+      expect(new Reader().put('/catalog/', 'b', failing).register('a').expire('a').guarded()).toBe('a*');
+    });
+  });
+
   it('follow the attribute `hold`', () => {
     expect(['true', 'false', 'flase', '90s', '5m'].map((hold) => readHoldAttribute({ hold }))).toEqual([
       undefined,
