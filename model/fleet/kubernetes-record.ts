@@ -11,6 +11,8 @@ const LEASES_MAX = 1_000;
 export interface KubernetesRecord {
   /** The UID of the namespace `kube-system`, which tells clusters with the same name apart. */
   readonly uid: string;
+  /** The replica that leads or led last. */
+  readonly leader: string;
   /** The leases of the cluster's instances. The record itself is attached to the first. */
   readonly leases: readonly bigint[];
 }
@@ -19,14 +21,14 @@ export const formatKubernetesKey = (cluster: string): string => `${formatNodePre
 
 export const formatKubernetesElection = (cluster: string): string => `${formatNodePrefix(cluster)}kubernetes/election`;
 
-export function writeKubernetesRecord({ uid, leases }: KubernetesRecord): string {
-  return JSON.stringify({ uid, leases: leases.map((id) => id.toString(16)) });
+export function writeKubernetesRecord({ uid, leader, leases }: KubernetesRecord): string {
+  return JSON.stringify({ uid, leader, leases: leases.map((id) => id.toString(16)) });
 }
 
 export function readKubernetesRecord(text: string): KubernetesRecord | undefined {
-  const { uid, leases } = objectOf(text);
-  if (!isString(uid) || !Array.isArray(leases) || leases.length > LEASES_MAX) return undefined;
-  return leases.every(isLeaseId) ? { uid, leases: leases.map((id) => BigInt(`0x${id}`)) } : undefined;
+  const { uid, leader, leases } = objectOf(text);
+  if (!isString(uid) || !isString(leader) || !Array.isArray(leases) || leases.length > LEASES_MAX) return undefined;
+  return leases.every(isLeaseId) ? { uid, leader, leases: leases.map((id) => BigInt(`0x${id}`)) } : undefined;
 }
 
 const isLeaseId = (value: unknown): value is string => isString(value) && /^[0-7]?[\da-f]{1,15}$/.test(value);

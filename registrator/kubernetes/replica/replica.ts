@@ -1,7 +1,8 @@
 /**
  * One of the agents of a Kubernetes cluster. The instances' leases belong to the cluster: every replica renews them,
  * even one that cannot reach the API server, and each leader continues them. A failover therefore rewrites no instance.
- * Only a replica with a current copy of Kubernetes stands for election.
+ * A replica stands for election if its copy of Kubernetes is current. If none is, the last leader resumes, because only
+ * its copy cannot be older than the registered instances.
  */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -42,6 +43,14 @@ export interface ReplicaParts {
   readonly log: Logger;
 }
 
+/** Lasts from the campaign to the end of its term. */
+interface Candidacy {
+  readonly end: AbortController;
+  readonly ended: Promise<void>;
+  /** It began with a stale copy. */
+  readonly isResuming: boolean;
+}
+
 interface Term {
   readonly key: string;
   readonly client: FencedClient;
@@ -55,11 +64,11 @@ export class Replica implements Writer {
   readonly #stopping = new AbortController();
   readonly #waiting = new Set<() => void>();
   readonly #polling: Promise<void>;
-  /** Lasts from the campaign to the end of its term. */
-  #candidacy: { readonly end: AbortController; readonly ended: Promise<void> } | undefined;
+  #candidacy: Candidacy | undefined;
   #term: Term | undefined;
   #shared: SharedState | undefined;
   readonly #troubles = { poll: '', election: '' };
+  #isLastLeader = false;
   #currentAtMs = 0;
   #renewAtMs = 0;
 
@@ -145,16 +154,22 @@ export class Replica implements Writer {
     if (this.#findConflict() !== undefined) this.#candidacy?.end.abort();
     else if (this.#parts.source.freshness.state === 'current') {
       this.#currentAtMs = performance.now();
-      const end = new AbortController();
-      this.#candidacy ??= { end, ended: this.#campaign(end) };
+      this.#stand(false);
     } else if (!this.#parts.source.isResyncing) {
-      const isReplaceable =
-        this.#shared.candidates.length > 1 && performance.now() - this.#currentAtMs > YIELD_AFTER_MS;
-      if (!this.isLeader || isReplaceable) this.#candidacy?.end.abort();
+      const hasRival = this.#shared.candidates.some(({ replica }) => replica !== this.#name);
+      if (this.isLeader) {
+        if (hasRival && performance.now() - this.#currentAtMs > YIELD_AFTER_MS) this.#candidacy?.end.abort();
+      } else if (this.#isLastLeader && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#stand(true);
+      else this.#candidacy?.end.abort();
     }
   }
 
-  async #campaign(end: AbortController): Promise<void> {
+  #stand(isResuming: boolean): void {
+    const end = new AbortController();
+    this.#candidacy ??= { end, isResuming, ended: this.#campaign(end, isResuming) };
+  }
+
+  async #campaign(end: AbortController, isResuming: boolean): Promise<void> {
     const { client, cluster } = this.#parts;
     try {
       const options = { signal: end.signal, ttlSeconds: ELECTION_TTL_SECONDS };
@@ -162,7 +177,7 @@ export class Replica implements Writer {
       this.#troubles.election = '';
       onAbort(leadership.lost, () => end.abort());
       try {
-        await this.#lead(leadership, end);
+        await this.#lead(leadership, end, isResuming);
       } finally {
         await leadership.resign(this.#callOptions());
       }
@@ -173,13 +188,16 @@ export class Replica implements Writer {
     }
   }
 
-  async #lead(leadership: Leadership, end: AbortController): Promise<void> {
+  async #lead(leadership: Leadership, end: AbortController, isResuming: boolean): Promise<void> {
     const { source, createReconciler, cluster, log } = this.#parts;
     // The previous leader may have seen more than this replica, whose copy would then bring back deleted pods.
-    await Promise.race([source.resync(), aborted(end.signal)]);
+    if (!isResuming) await Promise.race([source.resync(), aborted(end.signal)]);
     const { record } = await this.#readShared(end.signal);
-    if (end.signal.aborted || this.#findConflict() !== undefined) return;
+    if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#isLastLeader)) return;
     const client = fenceClient(this.#parts.client, leadership, () => end.abort());
+    // Precedes any other write, so that the previous leader cannot resume and undo it.
+    if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, this.#callOptions(end.signal));
+    this.#isLastLeader = true;
     const registry = new EtcdRegistry(client);
     const reconciler = createReconciler({ registry, markerClient: client, inheritedLeases: record?.leases ?? [] });
     const term = { key: leadership.key, client, reconciler, end };
@@ -207,13 +225,15 @@ export class Replica implements Writer {
   async #publish({ client, reconciler }: Term, signal?: AbortSignal): Promise<void> {
     const { cluster, source } = this.#parts;
     if (source.uid === undefined || reconciler.status.leases === 0) return;
-    const record = { uid: source.uid, leases: reconciler.leaseIds };
+    const record = { uid: source.uid, leader: this.#name, leases: reconciler.leaseIds };
     if (isDeepStrictEqual(record, this.#shared?.record)) return;
     await publishRecord(client, cluster, record, this.#callOptions(signal));
   }
 
   async #readShared(signal: AbortSignal): Promise<SharedState> {
     this.#shared = await readSharedState(this.#parts.client, this.#parts.cluster, this.#callOptions(signal));
+    const { record } = this.#shared;
+    if (record !== undefined && !this.isLeader) this.#isLastLeader = record.leader === this.#name;
     return this.#shared;
   }
 

@@ -231,7 +231,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const first = await site.startAgent(
       `--kubeconfig=${site.plane.writeKubeconfig({ token: site.token }, line.endpoint)}`,
     );
-    await site.startAgent();
+    const second = await site.startAgent();
     line.silent = true;
     await site.addPod('pay', 2);
     await expect.poll(() => first.get('/health'), { interval: 250 }).toContain('kubernetes is stale');
@@ -240,9 +240,33 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await expect
       .poll(async () => (await site.ctl('node', 'list')).stdout, { interval: 500 })
       .toContain('kubernetes stale');
+    const revisions = await site.revisions();
+    await second.actor.end('SIGTERM');
+    await site.outlastTtl();
+    expect(await site.revisions(), 'the outdated replica must not resume').toEqual(revisions);
+    expect(await first.get('/ready')).toContain('no replica can lead');
     line.silent = false;
     line.cut();
     await expect.poll(() => first.get('/health')).toBe('ok\n');
+  });
+
+  it('restores and drains instances after losing the store during an API server outage', async () => {
+    await deploy('feed', 1);
+    const [api, store] = [await slowLine(`127.0.0.1:${site.plane.port}`), await slowLine(site.store.endpoint)];
+    for (const line of [api, store]) onTestFinished(() => line.close());
+    const kubeconfig = site.plane.writeKubeconfig({ token: site.token }, api.endpoint);
+    const agent = await site.startAgent(`--kubeconfig=${kubeconfig}`, `--endpoints=${store.endpoint}`);
+    await site.lists('feed', up(1));
+    api.silent = true;
+    store.silent = true;
+    await site.lists('feed', []);
+    await agent.leads(false);
+    store.silent = false;
+    store.cut();
+    await site.lists('feed', up(1));
+    expect(await site.ctl('service', 'drain', 'feed', '--node', 'n1')).toMatchObject({ code: 0 });
+    await site.lists('feed', ['10.244.0.1:8080 draining']);
+    expect(await agent.get('/health')).toContain('kubernetes is stale');
   });
 
   it('keeps clusters and hosts apart, even with the same name (consul-k8s#579, #860, #3291)', {
