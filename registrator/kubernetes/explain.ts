@@ -4,7 +4,7 @@ import { formatEndpoint } from '../../model/services/instance.ts';
 import { type LiveStates, liveText } from '../operate/live.ts';
 import { ApiError, type KubernetesApi } from './api/client.ts';
 import { listAll, NODES, readClusterUid, SERVICE_LABEL, SERVICES, SLICES } from './api/resources.ts';
-import { describeService, type InstanceOptions, type PortOutcome } from './instances.ts';
+import { describeService, type InstanceOptions, isContainerSetting, type PortOutcome } from './instances.ts';
 import type { ServiceObjects } from './targets.ts';
 
 /** Rejects with a UsageError if the Service cannot be read. */
@@ -50,7 +50,7 @@ function formatPort({ port, settings, instances, omission }: PortOutcome, live: 
   const names = [...new Set(instances.map(({ name }) => name))];
   return [
     `${port} is registered as ${names.join(', ')}`,
-    ...Array.from(settings, ([key, { source }]) => `  ${key} from ${source}`),
+    ...[...settings].flatMap(([key, { source }]) => (isContainerSetting(key) ? [] : `  ${key} from ${source}`)),
     ...instances
       .filter(({ name }) => name === names[0])
       .flatMap((instance) => [

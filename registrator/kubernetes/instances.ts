@@ -11,6 +11,8 @@ import { findTargets, type ServiceObjects } from './targets.ts';
 
 export const REGISTER = 'roster.register';
 
+export const isContainerSetting = (key: string): boolean => /^(?:id|addresses|check_.*)$/.test(key);
+
 export interface InstanceOptions {
   readonly cluster: string;
   readonly address: AddressMode;
@@ -134,9 +136,14 @@ function listWarnings(service: KubeService, ports: readonly PortOutcome[]): stri
     if (service.ports.some(({ port }) => port === named)) continue;
     warnings.add(`annotations for port ${named} are ignored: the Service has no such port`);
   }
+  for (const annotation of Object.keys(service.annotations)) {
+    const [, portName, key] = /^roster\.([^.]+)\.(name|tags|weight|ignore|address)$/.exec(annotation) ?? [];
+    const port = service.ports.find(({ name }) => name === portName)?.port;
+    if (port !== undefined) warnings.add(`annotation ${annotation} does not select a port; use roster.${port}.${key}`);
+  }
   for (const { settings, instances } of ports) {
     for (const [key, { source }] of settings) {
-      if (/^(?:id|addresses|check_.*)$/.test(key)) warnings.add(`${source} is ignored: it applies only to containers`);
+      if (isContainerSetting(key)) warnings.add(`${source} is ignored: it applies only to containers`);
     }
     if (hasInvalidWeight({ instances })) {
       warnings.add(`${settings.get('weight')?.source} is ignored: it must be a non-negative integer`);

@@ -102,7 +102,7 @@ function runPlugin(plugin: ExecPlugin, cluster: object, signal: AbortSignal): Pr
       const { data } = statusSchema.safeParse(objectOf(stdout).status);
       if (error === null && data !== undefined) return resolve(data);
       const outcome = error === null ? 'returned no credentials' : `failed (${error.code ?? error.signal})`;
-      const output = stderr.trim().slice(-PLUGIN_ERROR_CHARS_MAX);
+      const output = (error?.code === 'ENOENT' ? plugin.installHint : stderr).trim().slice(-PLUGIN_ERROR_CHARS_MAX);
       reject(new Error(`exec plugin ${command} ${outcome}${output && `: ${output}`}`));
     });
     child.stdin?.end();

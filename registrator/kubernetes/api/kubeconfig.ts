@@ -22,6 +22,7 @@ export interface ExecPlugin {
   readonly args: readonly string[];
   readonly env: Environment;
   readonly provideClusterInfo: boolean;
+  readonly installHint: string;
 }
 
 export interface ApiAccess {
@@ -57,6 +58,7 @@ const execSchema = z.object({
   command: z.string(),
   args: z.array(z.coerce.string()).nullish(),
   env: z.array(z.object({ name: z.string(), value: z.coerce.string() })).nullish(),
+  installHint: text,
   provideClusterInfo: z.boolean().nullish(),
 });
 const userSchema = z.looseObject({
@@ -149,6 +151,7 @@ function readUser(user: z.infer<typeof userSchema>, directory: string, env: Envi
       command: exec.command.includes('/') ? resolve(directory, exec.command) : exec.command,
       args: exec.args ?? [],
       env: { ...env, ...Object.fromEntries((exec.env ?? []).map(({ name, value }) => [name, value])) },
+      installHint: exec.installHint ?? '',
       provideClusterInfo: exec.provideClusterInfo ?? false,
     },
   };

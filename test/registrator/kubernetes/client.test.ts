@@ -99,6 +99,8 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     expect(await lasting.get()).toMatch(/^Bearer me\d+$/);
     expect(await lasting.get()).toBe(await lasting.get());
     expect(await expiring.get()).not.toBe(await expiring.get());
+    const missing = connect({ exec: { apiVersion: 'v1', command: './missing', installHint: 'Install it first.' } });
+    await expect(missing.get()).rejects.toThrow('failed (ENOENT): Install it first.');
     await expect(plugin(null).get()).rejects.toThrow('failed (3): log in first');
   });
 

@@ -38,6 +38,7 @@ it.each([
   [{ 'roster.weight': '10%' }, {}, 'annotation roster.weight is ignored'],
   [{ 'roster.check-http': '/' }, {}, 'annotation roster.check-http is ignored'],
   [{ 'roster.8080.name': 'x' }, {}, 'annotations for port 8080 are ignored'],
+  [{ 'roster.http.name': 'x' }, { ports: [{ name: 'http', port: 80 }] }, 'does not select a port; use roster.80.name'],
 ])('explains %j with %j', (annotations, spec, expected) => {
   expect(summarize(annotations, spec)).toContain(expected);
 });
