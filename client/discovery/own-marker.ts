@@ -1,8 +1,10 @@
 /** The hold marker of a program that registers itself. A store that rejects the marker does not affect the registration. */
+
 import { RosterError } from '../../core/errors.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../api.ts';
-import { type MarkedInstance, type MarkerClient, MarkerWriter } from '../holds/marker-writer.ts';
+import type { MarkedInstance } from '../holds/marker-contents.ts';
+import { type MarkerClient, MarkerWriter } from '../holds/marker-writer.ts';
 
 export class OwnMarker {
   readonly #writer: MarkerWriter;

@@ -10,12 +10,9 @@ import {
   formatWriterPrefix,
   MARKER_TTL_SECONDS,
   MARKERS_PREFIX,
-  type MarkerContent,
   readAddressRecord,
-  readHoldAttribute,
   readMarker,
   readWriterRecord,
-  writeAddressRecord,
   writeMarker,
   writeWriterRecord,
 } from '../../model/services/hold-marker.ts';
@@ -25,6 +22,7 @@ import { valueBytes } from '../key.ts';
 import { hasCode } from '../presence/lease-writer.ts';
 import { textOf } from '../text/entry.ts';
 import { del, get, hasLease, pairAt, put } from '../txn.ts';
+import { type Content, type MarkedInstances, MarkerContents } from './marker-contents.ts';
 
 /** etcd allows 128 operations in a transaction, and nested ones only what their parent leaves. */
 const BATCH_OPS_MAX = 100;
@@ -33,17 +31,6 @@ export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> &
   leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
   leaseTimeToLive?(id: bigint, options?: CallOptions & { keys?: boolean }): Promise<LeaseTimeToLiveResponse>;
 };
-
-export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol' | 'attrs'> {
-  /** The leases of its keys, by layout prefix. */
-  readonly leases: ReadonlyMap<string, bigint>;
-}
-
-/** By `<name>/<id>`. */
-export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
-
-/** A marker without its origin, or the value of an address record. */
-type Content = (Pick<MarkedInstance, 'leases'> & Pick<MarkerContent, 'fixedMs'>) | string;
 
 interface Written {
   readonly content: Content;
@@ -55,6 +42,7 @@ export class MarkerWriter {
   readonly #client: MarkerClient;
   readonly #writer: string;
   readonly #onReset: () => void;
+  readonly #wanted = new MarkerContents();
   /** By key; undefined if the key must be written again. */
   readonly #stored = new Map<string, Written | undefined>();
   #lease: KeptLease | undefined;
@@ -143,7 +131,8 @@ export class MarkerWriter {
       this.#sinceMs = 0;
       this.#isRecordDue = true;
     }
-    if (!(await this.#write(toContents(instances), options))) {
+    this.#wanted.update(instances);
+    if (!(await this.#write(options))) {
       await this.#startOver(options);
       return false;
     }
@@ -172,10 +161,11 @@ export class MarkerWriter {
   }
 
   /** Resolves with false if the store has lost the lease or the writer record. */
-  async #write(wanted: ReadonlyMap<string, Content>, options: CallOptions): Promise<boolean> {
+  async #write(options: CallOptions): Promise<boolean> {
     if (this.#lease?.lost.aborted) return false;
-    const changed = [...wanted].filter(([key, content]) => !isSame(this.#stored.get(key)?.content, content));
-    const vacated = [...this.#stored.keys()].filter((key) => key.startsWith(ADDRESSES_PREFIX) && !wanted.has(key));
+    const wanted = this.#wanted;
+    const changed = wanted.listChanged(this.#stored);
+    const vacated = [...this.#stored.keys()].filter((key) => !wanted.has(key) && key.startsWith(ADDRESSES_PREFIX));
     if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
     // A lease survives an outage of the store, however long.
     this.#lease ??= await this.#client.keepLease(MARKER_TTL_SECONDS, { ...options, onOverdue() {} });
@@ -310,29 +300,6 @@ export async function releaseAddresses(
 /** Users need no permission for holds. */
 export function ignoreRejection(error: unknown): void {
   if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
-}
-
-function toContents(instances: MarkedInstances): Map<string, Content> {
-  const contents = new Map<string, Content>();
-  const addresses = new Map<string, string[]>();
-  for (const [fullName, instance] of instances) {
-    contents.set(MARKERS_PREFIX + fullName, { leases: instance.leases, fixedMs: readHoldAttribute(instance.attrs) });
-    if (instance.port === 0) continue;
-    const key = formatAddressKey(instance);
-    const names = addresses.get(key) ?? [];
-    names.push(fullName);
-    addresses.set(key, names);
-  }
-  for (const [key, names] of addresses) contents.set(key, writeAddressRecord(names));
-  return contents;
-}
-
-/** Runs for every instance after each change, which is too often for a generic deep comparison. */
-function isSame(stored: Content | undefined, wanted: Content): boolean {
-  if (typeof stored !== 'object' || typeof wanted !== 'object') return stored === wanted;
-  if (stored.fixedMs !== wanted.fixedMs || stored.leases.size !== wanted.leases.size) return false;
-  for (const [prefix, lease] of wanted.leases) if (stored.leases.get(prefix) !== lease) return false;
-  return true;
 }
 
 /** The markers of the instances in an address record. An owner that is still running restores them. */

@@ -1,8 +1,9 @@
 /** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
+
 import type { CallOptions } from '../../client/api.ts';
+import type { MarkedInstance } from '../../client/holds/marker-contents.ts';
 import {
   ignoreRejection,
-  type MarkedInstance,
   type MarkerClient,
   MarkerWriter,
   releaseAddresses,

@@ -1,0 +1,90 @@
+/** The markers and address records that a writer's instances need. An update derives only those that have changed. */
+import {
+  formatAddressKey,
+  MARKERS_PREFIX,
+  type MarkerContent,
+  readHoldAttribute,
+  writeAddressRecord,
+} from '../../model/services/hold-marker.ts';
+import type { Instance } from '../../model/services/instance.ts';
+
+/** Must not be modified after it has been published. */
+export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol' | 'attrs'> {
+  /** The leases of its keys, by layout prefix. */
+  readonly leases: ReadonlyMap<string, bigint>;
+}
+
+/** By `<name>/<id>`. */
+export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
+
+/** A marker without its origin, or the value of an address record. */
+export type Content = (Pick<MarkedInstance, 'leases'> & Pick<MarkerContent, 'fixedMs'>) | string;
+
+export class MarkerContents {
+  readonly #instances = new Map<string, MarkedInstance>();
+  /** By key, like the next two. */
+  readonly #markers = new Map<string, Content>();
+  readonly #addresses = new Map<string, Content>();
+  readonly #namesByAddress = new Map<string, Set<string>>();
+
+  has(key: string): boolean {
+    return this.#markers.has(key) || this.#addresses.has(key);
+  }
+
+  /** Markers come first, so that whoever claims an address finds the markers that its record names. */
+  listChanged(stored: ReadonlyMap<string, { readonly content: Content } | undefined>): [key: string, Content][] {
+    const changed: [string, Content][] = [];
+    for (const contents of [this.#markers, this.#addresses]) {
+      for (const [key, content] of contents)
+        if (!isSameContent(stored.get(key)?.content, content)) changed.push([key, content]);
+    }
+    return changed;
+  }
+
+  update(instances: MarkedInstances): void {
+    const touched = new Map<string, Set<string>>();
+    const touch = (instance: MarkedInstance): Set<string> | undefined => {
+      if (instance.port === 0) return undefined;
+      const key = formatAddressKey(instance);
+      const names = this.#namesByAddress.get(key) ?? new Set<string>();
+      this.#namesByAddress.set(key, names);
+      touched.set(key, names);
+      return names;
+    };
+    for (const [name, before] of this.#instances) {
+      if (isSameInstance(before, instances.get(name))) continue;
+      this.#instances.delete(name);
+      this.#markers.delete(MARKERS_PREFIX + name);
+      touch(before)?.delete(name);
+    }
+    for (const [name, instance] of instances) {
+      if (this.#instances.has(name)) continue;
+      this.#instances.set(name, instance);
+      this.#markers.set(MARKERS_PREFIX + name, { leases: instance.leases, fixedMs: readHoldAttribute(instance.attrs) });
+      touch(instance)?.add(name);
+    }
+    for (const [key, names] of touched) {
+      if (names.size > 0) this.#addresses.set(key, writeAddressRecord([...names]));
+      else {
+        this.#addresses.delete(key);
+        this.#namesByAddress.delete(key);
+      }
+    }
+  }
+}
+
+function isSameInstance(a: MarkedInstance, b: MarkedInstance | undefined): boolean {
+  return a.ip === b?.ip && a.port === b.port && a.protocol === b.protocol && a.attrs === b.attrs && hasSameLeases(a, b);
+}
+
+function isSameContent(stored: Content | undefined, wanted: Content): boolean {
+  if (stored === wanted) return true;
+  if (typeof stored !== 'object' || typeof wanted !== 'object') return false;
+  return stored.fixedMs === wanted.fixedMs && hasSameLeases(stored, wanted);
+}
+
+/** Runs for every instance after each change, which is too often for a generic deep comparison. */
+function hasSameLeases(a: Pick<MarkedInstance, 'leases'>, b: Pick<MarkedInstance, 'leases'>): boolean {
+  for (const [prefix, lease] of a.leases) if (b.leases.get(prefix) !== lease) return false;
+  return a.leases.size === b.leases.size;
+}
