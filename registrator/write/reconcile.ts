@@ -20,13 +20,12 @@ import type { Layout } from './layouts.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
 import { PassScheduler, type PassTiming } from './pass-scheduler.ts';
-import { PermittedLayouts, withoutImplicit } from './permitted-layouts.ts';
-import { listKeys, PermittedServices } from './permitted-services.ts';
+import { Permissions } from './permissions.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, Records } from './records.ts';
 import { ignoreDenial, refusalText } from './refusal.ts';
-import { isWritable, listLeasedKeys, type Registry } from './registry.ts';
+import { listLeasedKeys, type Registry } from './registry.ts';
 import { Rivals } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
@@ -88,8 +87,7 @@ export class Reconciler implements Writer {
   readonly #transactions: Transactions;
   readonly #records: Records | undefined;
   readonly #markers: Markers | undefined;
-  readonly #layouts: PermittedLayouts;
-  readonly #services: PermittedServices;
+  readonly #permissions: Permissions;
   readonly #inherited: Set<bigint>;
   /** Undefined once its keys have been removed. */
   #previousRun: PreviousRun | undefined;
@@ -127,8 +125,6 @@ export class Reconciler implements Writer {
     this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
     this.#inherited = new Set(options.inheritedLeases);
     this.#previousRun = new PreviousRun(registry, options, this.#leases);
-    this.#layouts = new PermittedLayouts(options.layouts, registry, log);
-    this.#services = new PermittedServices(this.#layouts, registry, log);
     const onReset = (): void => {
       this.#wasReset = true;
     };
@@ -152,13 +148,20 @@ export class Reconciler implements Writer {
     });
     this.#records =
       parts.records && new Records(parts.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
+    this.#permissions = new Permissions(options.layouts, {
+      ...parts,
+      stored,
+      leases: this.#leases,
+      markers: this.#markers,
+      records: this.#records,
+    });
   }
 
   get status(): WriteStatus {
     const keys = this.#stored.pairs.size;
     return {
       trouble: this.#trouble,
-      denials: this.#services.denials,
+      denials: this.#permissions.services.denials,
       transactions: this.#transactions.count,
       keys,
       leases: this.#leases.live.length,
@@ -247,7 +250,7 @@ export class Reconciler implements Writer {
         const waitMs = Math.round(backoff.next());
         const reason = refusalText(
           error,
-          this.#layouts.current.map(({ root }) => root),
+          this.#permissions.layouts.current.map(({ root }) => root),
         );
         const level = reason === this.#trouble ? 'debug' : 'warn';
         this.#trouble = reason;
@@ -264,7 +267,7 @@ export class Reconciler implements Writer {
     }
     try {
       await this.#scheduler.runWhileIdle((signal) =>
-        this.#compare(this.#listPermitted(), false, true, this.#callOptions(signal)),
+        this.#compare(this.#permissions.listEntries(), false, true, this.#callOptions(signal)),
       );
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
@@ -286,9 +289,9 @@ export class Reconciler implements Writer {
         await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
         throw error;
       });
-    if (isVerifying && (await this.#layouts.recheck(this.#callOptions()))) this.#verifyDue = true;
+    if (isVerifying && (await this.#permissions.layouts.recheck(this.#callOptions()))) this.#verifyDue = true;
     // Constant changes postpone the periodic comparison, but must not keep a service out.
-    await this.#services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
+    await this.#permissions.services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
     let { isComplete, desired } = await this.#readDesired();
     await this.#read(desired);
     const mayBeBehind = isVerifying || this.#trouble !== '';
@@ -336,76 +339,18 @@ export class Reconciler implements Writer {
   async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, Entry> }> {
     const input = this.#parts.remoteInput?.();
     while (input?.isComplete() === false) await input.refresh(this.#callOptions());
-    const desired = this.#listPermitted();
+    const desired = this.#permissions.listEntries();
     this.#watches.update(desired);
     return { isComplete: this.#parts.complete(), desired };
   }
 
-  #listPermitted(): ReadonlyMap<string, Entry> {
-    return this.#services.filter(this.#parts.desired(this.#layouts.current));
-  }
-
-  /** Each repetition leaves out at least one more service, layout or key. */
   async #passWithoutDenied(isVerifying: boolean): Promise<void> {
     try {
       await this.#pass(isVerifying);
     } catch (error) {
-      if (!isDenial(error)) throw error;
-      const { current } = this.#layouts;
-      const isExplained =
-        (await this.#dropDeniedServices(withoutImplicit(current))) ||
-        (await this.#dropDeniedLayout(error)) ||
-        (await this.#dropDeniedServices(current)) ||
-        (await this.#dropDeniedLeftovers());
-      if (!isExplained) throw error;
+      if (!isDenial(error) || !(await this.#permissions.narrow(error, this.#callOptions()))) throw error;
       await this.#passWithoutDenied(isVerifying);
     }
-  }
-
-  async #dropDeniedServices(layouts: readonly Layout[]): Promise<boolean> {
-    const [storedKey] = this.#stored.pairs.keys();
-    const denied = await this.#services.blame(this.#listPermitted(), layouts, storedKey, this.#callOptions());
-    const keys = denied.flatMap((service) => listKeys(service, this.#layouts.current));
-    this.#forgetDenied(
-      new Set(keys),
-      denied.map(({ name }) => name),
-    );
-    return denied.length > 0;
-  }
-
-  /** A service can lose its permission and its definition together, and its keys can then no longer be deleted. */
-  async #dropDeniedLeftovers(): Promise<boolean> {
-    const desired = this.#listPermitted();
-    const keys = new Set<string>();
-    for (const key of this.#stored.pairs.keys()) {
-      if (!desired.has(key) && !(await isWritable(this.#parts.registry, [key], this.#callOptions()))) keys.add(key);
-    }
-    if (keys.size === 0) return false;
-    this.#parts.log.warn({ keys: [...keys] }, 'no permission to delete keys; they will expire with their lease');
-    this.#forgetDenied(
-      keys,
-      Array.from(keys, (key) => key.split('/').at(-2) ?? ''),
-    );
-    return true;
-  }
-
-  #forgetDenied(keys: ReadonlySet<string>, serviceNames: readonly string[]): void {
-    const leases = this.#stored.forget((key) => keys.has(key));
-    if ([...leases].some((lease) => this.#leases.isOwn(lease))) this.#markers?.startOver();
-    this.#abandon(leases);
-    for (const name of serviceNames) this.#abandon(this.#records?.forget(name) ?? []);
-  }
-
-  async #dropDeniedLayout(error: RosterError): Promise<boolean> {
-    const [first] = this.#listPermitted().values();
-    const denied = await this.#layouts.blame(error, first?.service.name ?? '', this.#callOptions());
-    if (denied !== undefined) this.#abandon(this.#stored.forget((key) => key.startsWith(denied.root)));
-    return denied !== undefined;
-  }
-
-  /** Keys that can no longer be updated must not outlive their instance, so their leases are left to expire. */
-  #abandon(leases: Iterable<bigint>): void {
-    for (const lease of leases) this.#leases.drop(lease);
   }
 
   async #write(desired: ReadonlyMap<string, Entry>, isComplete: boolean): Promise<void> {
@@ -472,7 +417,10 @@ export class Reconciler implements Writer {
     if (this.#listDue || relist) {
       const leases = this.#leases.live.map(({ id }) => id);
       const keys = (await listLeasedKeys(this.#parts.registry, leases, options)).filter(
-        (key) => isManaged(key) && !isRecordKey(key) && this.#layouts.current.some(({ root }) => key.startsWith(root)),
+        (key) =>
+          isManaged(key) &&
+          !isRecordKey(key) &&
+          this.#permissions.layouts.current.some(({ root }) => key.startsWith(root)),
       );
       await this.#stored.verify(desired, options, keys);
       this.#listDue = false;
@@ -486,7 +434,7 @@ export class Reconciler implements Writer {
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
     if (this.#previousRun === undefined) return;
-    const writes = await this.#previousRun.planSweep(this.#layouts.current, desired, this.#callOptions());
+    const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
     // The failure records of current instances are continued.
     const continued = new Set(this.#parts.records?.restorable());
     const records = writes.filter(({ key }) => isRecordKey(key) && !continued.has(key));

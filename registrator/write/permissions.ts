@@ -1,0 +1,96 @@
+/** Narrows the desired state to what the store permits, and gives up the stored keys that can no longer be changed. */
+import type { CallOptions } from '../../client/api.ts';
+import type { RosterError } from '../../core/errors.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import type { Entry } from './entries.ts';
+import type { Layout } from './layouts.ts';
+import type { Leases } from './leases.ts';
+import type { Markers } from './markers.ts';
+import { PermittedLayouts, withoutImplicit } from './permitted-layouts.ts';
+import { listKeys, PermittedServices } from './permitted-services.ts';
+import type { Records } from './records.ts';
+import { isWritable, type Registry } from './registry.ts';
+import type { StoredKeys } from './stored-keys.ts';
+
+export interface PermissionParts {
+  readonly registry: Registry;
+  readonly log: Logger;
+  readonly desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
+  readonly stored: StoredKeys;
+  readonly leases: Leases;
+  readonly markers: Markers | undefined;
+  readonly records: Records | undefined;
+}
+
+export class Permissions {
+  readonly layouts: PermittedLayouts;
+  readonly services: PermittedServices;
+  readonly #parts: PermissionParts;
+
+  constructor(layouts: readonly Layout[], parts: PermissionParts) {
+    this.layouts = new PermittedLayouts(layouts, parts.registry, parts.log);
+    this.services = new PermittedServices(this.layouts, parts.registry, parts.log);
+    this.#parts = parts;
+  }
+
+  listEntries(): ReadonlyMap<string, Entry> {
+    return this.services.filter(this.#parts.desired(this.layouts.current));
+  }
+
+  /** Leaves out at least one more service, layout or key. Resolves with false if none explains the denial. */
+  async narrow(denial: RosterError, options: CallOptions): Promise<boolean> {
+    const { current } = this.layouts;
+    return (
+      (await this.#dropServices(withoutImplicit(current), options)) ||
+      (await this.#dropLayout(denial, options)) ||
+      (await this.#dropServices(current, options)) ||
+      (await this.#dropLeftovers(options))
+    );
+  }
+
+  async #dropServices(layouts: readonly Layout[], options: CallOptions): Promise<boolean> {
+    const [storedKey] = this.#parts.stored.pairs.keys();
+    const denied = await this.services.blame(this.listEntries(), layouts, storedKey, options);
+    const keys = denied.flatMap((service) => listKeys(service, this.layouts.current));
+    this.#forget(
+      new Set(keys),
+      denied.map(({ name }) => name),
+    );
+    return denied.length > 0;
+  }
+
+  /** A service can lose its permission and its definition together, and its keys can then no longer be deleted. */
+  async #dropLeftovers(options: CallOptions): Promise<boolean> {
+    const desired = this.listEntries();
+    const keys = new Set<string>();
+    for (const key of this.#parts.stored.pairs.keys()) {
+      if (!desired.has(key) && !(await isWritable(this.#parts.registry, [key], options))) keys.add(key);
+    }
+    if (keys.size === 0) return false;
+    this.#parts.log.warn({ keys: [...keys] }, 'no permission to delete keys; they will expire with their lease');
+    this.#forget(
+      keys,
+      Array.from(keys, (key) => key.split('/').at(-2) ?? ''),
+    );
+    return true;
+  }
+
+  #forget(keys: ReadonlySet<string>, serviceNames: readonly string[]): void {
+    const leases = this.#parts.stored.forget((key) => keys.has(key));
+    if ([...leases].some((lease) => this.#parts.leases.isOwn(lease))) this.#parts.markers?.startOver();
+    this.#abandon(leases);
+    for (const name of serviceNames) this.#abandon(this.#parts.records?.forget(name) ?? []);
+  }
+
+  async #dropLayout(error: RosterError, options: CallOptions): Promise<boolean> {
+    const [first] = this.listEntries().values();
+    const denied = await this.layouts.blame(error, first?.service.name ?? '', options);
+    if (denied !== undefined) this.#abandon(this.#parts.stored.forget((key) => key.startsWith(denied.root)));
+    return denied !== undefined;
+  }
+
+  /** Keys that can no longer be updated must not outlive their instance, so their leases are left to expire. */
+  #abandon(leases: Iterable<bigint>): void {
+    for (const lease of leases) this.#parts.leases.drop(lease);
+  }
+}
