@@ -3,7 +3,7 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
-import { readSavedCatalog, type SavedCatalog } from '../../model/holds/saved-catalog.ts';
+import { readSavedCatalog, type SavedCatalog, writeSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 
 const SAVE_INTERVAL_MS_MIN = 1_000;
@@ -28,7 +28,7 @@ export function catalogFile(path: string): CatalogStorage {
     },
     async save(catalog) {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-      await replaceFile(path, `${JSON.stringify(catalog)}\n`);
+      await replaceFile(path, writeSavedCatalog(catalog));
     },
   };
 }

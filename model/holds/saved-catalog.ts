@@ -8,10 +8,13 @@ import type { InstanceList } from './instance-list.ts';
 import type { Absence, Mark, Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
 
 const FORMAT = 1;
+export const CHUNK_CHARS = 128 * 1024;
+
+type SavedRecord = StoredValue & { readonly prefix: string };
 
 interface SavedInstance {
   readonly id: string;
-  readonly records: readonly (StoredValue & { readonly prefix: string })[];
+  readonly records: readonly SavedRecord[];
   readonly mark?: Mark | undefined;
   readonly absence?: Omit<Absence, 'isProbed'> | undefined;
   readonly isUnproven?: true | undefined;
@@ -48,8 +51,8 @@ function saveInstance({
   absence,
   unprovenUntilMs,
 }: TrackedInstance): SavedInstance {
-  const others = lastRecords.filter(({ prefix }) => prefix !== record.prefix);
-  const records = [record, ...others].map(({ layout: _layout, instance: _instance, ...stored }) => stored);
+  const records = [saveRecord(record)];
+  for (const other of lastRecords) if (other.prefix !== record.prefix) records.push(saveRecord(other));
   return {
     id: instance.id,
     records,
@@ -62,6 +65,22 @@ function saveInstance({
     },
     isUnproven: unprovenUntilMs > 0 || undefined,
   };
+}
+
+function saveRecord({ prefix, value, lease, created, modified }: Registration): SavedRecord {
+  return { prefix, value, lease, created, modified };
+}
+
+/** Yields the JSON text in chunks of whole services, because serializing a large catalog at once would stall the reader. */
+export function* writeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable<string> {
+  let chunk = `${JSON.stringify(header).slice(0, -1)},"lists":[`;
+  for (const [index, list] of lists.entries()) {
+    chunk += `${index > 0 ? ',' : ''}${JSON.stringify(list)}`;
+    if (chunk.length < CHUNK_CHARS) continue;
+    yield chunk;
+    chunk = '';
+  }
+  yield `${chunk}]}\n`;
 }
 
 export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {

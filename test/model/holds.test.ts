@@ -3,7 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { CatalogState, type LostMarker, readRegistration } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES, RECORD_PREFIXES } from '../../model/holds/hold-records.ts';
 import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
-import { readSavedCatalog, restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
+import {
+  CHUNK_CHARS,
+  readSavedCatalog,
+  restoreCatalog,
+  type SavedCatalog,
+  saveCatalog,
+  writeSavedCatalog,
+} from '../../model/holds/saved-catalog.ts';
 import type { CatalogInstance, Registration } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import {
@@ -438,4 +445,13 @@ describe('a saved catalog', () => {
       { numRuns: runs(500) },
     );
   });
+});
+
+it.each([0, 1, 3_000])('writes a catalog of %i services as JSON in bounded chunks', (count) => {
+  const reader = new Reader();
+  for (let n = 1; n <= count; n++) reader.registerUnmarked('a', { name: `s${n}`, port: n });
+  const saved = saveCatalog(reader.state, 9, 1);
+  const chunks = [...writeSavedCatalog(saved)];
+  expect(chunks.join('')).toBe(`${JSON.stringify(saved)}\n`);
+  for (const { length } of chunks) expect(length).toBeLessThan(CHUNK_CHARS + 1_000);
 });
