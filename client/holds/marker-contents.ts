@@ -17,8 +17,13 @@ export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol
 /** By `<name>/<id>`. */
 export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
 
+interface Marker extends Pick<MarkedInstance, 'leases'>, Pick<MarkerContent, 'fixedMs'> {
+  /** `<name>/<id>` of the instance. */
+  readonly name: string;
+}
+
 /** A marker without its origin, or the value of an address record. */
-export type Content = (Pick<MarkedInstance, 'leases'> & Pick<MarkerContent, 'fixedMs'>) | string;
+export type Content = Marker | string;
 
 export class MarkerContents {
   readonly #instances = new Map<string, MarkedInstance>();
@@ -60,7 +65,11 @@ export class MarkerContents {
     for (const [name, instance] of instances) {
       if (this.#instances.has(name)) continue;
       this.#instances.set(name, instance);
-      this.#markers.set(MARKERS_PREFIX + name, { leases: instance.leases, fixedMs: readHoldAttribute(instance.attrs) });
+      this.#markers.set(MARKERS_PREFIX + name, {
+        name,
+        leases: instance.leases,
+        fixedMs: readHoldAttribute(instance.attrs),
+      });
       touch(instance)?.add(name);
     }
     for (const [key, names] of touched) {

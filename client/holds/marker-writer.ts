@@ -45,6 +45,8 @@ export class MarkerWriter {
   readonly #wanted = new MarkerContents();
   /** By key; undefined if the key must be written again. */
   readonly #stored = new Map<string, Written | undefined>();
+  /** The markers among those keys, and the names of their instances. */
+  readonly #markerNames = new Map<string, string>();
   #lease: KeptLease | undefined;
   /** The writer record is rewritten after every change, so its revision shows whether the store still has them all. */
   #recordRevision = 0;
@@ -72,7 +74,8 @@ export class MarkerWriter {
 
   /** Must succeed before an instance is removed. Only deletes, which a full store still allows. */
   async retract(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
-    const keys = this.#markerKeys().filter((key) => !usable.has(key.slice(MARKERS_PREFIX.length)));
+    const keys: string[] = [];
+    for (const [key, name] of this.#markerNames) if (!usable.has(name)) keys.push(key);
     if (keys.length === 0) return;
     const written = keys.filter((key) => this.#stored.get(key) !== undefined);
     try {
@@ -92,7 +95,10 @@ export class MarkerWriter {
       options,
     );
     this.#isRecordDue = true;
-    for (const key of keys) this.#stored.delete(key);
+    for (const key of keys) {
+      this.#stored.delete(key);
+      this.#markerNames.delete(key);
+    }
   }
 
   /**
@@ -114,7 +120,7 @@ export class MarkerWriter {
   async verify(options: CallOptions): Promise<void> {
     const lease = this.#lease;
     if (lease === undefined) return;
-    const keys = this.#markerKeys();
+    const keys = [...this.#markerNames.keys()];
     const [record, ...markers] = await this.#read([this.#recordKey(lease), ...keys], options);
     if (this.#isOutdated(record)) return this.#startOver(options);
     for (const [index, key] of keys.entries()) {
@@ -181,11 +187,17 @@ export class MarkerWriter {
     const written = changed.map(([key, content]): [string, Written] => {
       if (typeof content === 'string') return [key, { content, text: content }];
       const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
-      return [key, { content, text: writeMarker({ ...content, leases, writer: this.#writer, writtenMs }) }];
+      return [
+        key,
+        { content, text: writeMarker({ leases, fixedMs: content.fixedMs, writer: this.#writer, writtenMs }) },
+      ];
     });
     this.#writtenMs = writtenMs;
     this.#isRecordDue = true;
-    for (const [key] of changed) this.#stored.set(key, undefined);
+    for (const [key, content] of changed) {
+      this.#stored.set(key, undefined);
+      if (typeof content !== 'string') this.#markerNames.set(key, content.name);
+    }
     try {
       this.#recordRevision = await this.#commit(
         [
@@ -217,6 +229,7 @@ export class MarkerWriter {
     this.#lease?.close();
     this.#lease = undefined;
     this.#stored.clear();
+    this.#markerNames.clear();
     this.#recordRevision = 0;
     this.#isRecordDue = true;
     // A second process with the same name has revoked the lease. To do the same would start an endless exchange.
@@ -249,10 +262,6 @@ export class MarkerWriter {
 
   async #listRecords(options: CallOptions): Promise<readonly KeyValue[]> {
     return (await this.#client.getPrefix(formatWriterPrefix(this.#writer), options)).kvs;
-  }
-
-  #markerKeys(): string[] {
-    return [...this.#stored.keys()].filter((key) => key.startsWith(MARKERS_PREFIX));
   }
 
   #recordKey({ id }: KeptLease): string {

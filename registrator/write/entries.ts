@@ -1,10 +1,11 @@
 /** Combines the keys of all services in all layouts. */
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
-import type { Layout, Pair } from './layouts.ts';
+import type { Layout } from './layouts.ts';
 import { LayoutError } from './template-layout.ts';
 
 export interface Entry {
+  readonly key: string;
   readonly value: string;
   readonly service: Service;
   readonly layout: Layout;
@@ -27,15 +28,25 @@ export function faultReporter(log: Logger): OnFault {
 }
 
 /** An unchanged service keeps its identity, so a change of one does not serialize all the others. */
-const pairs = new WeakMap<Service, Map<Layout, Pair | undefined>>();
+const cache = new WeakMap<Service, { readonly layouts: readonly Layout[]; readonly entries: readonly Entry[] }>();
 
-function pairOf(service: Service, layout: Layout): Pair | undefined {
-  const known = pairs.get(service) ?? new Map<Layout, Pair | undefined>();
-  const cached = known.get(layout);
-  if (cached !== undefined || known.has(layout)) return cached;
-  const pair = layout.pair(service);
-  pairs.set(service, known.set(layout, pair));
-  return pair;
+function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFault): readonly Entry[] {
+  const cached = cache.get(service);
+  if (cached?.layouts === layouts) return cached.entries;
+  const entries: Entry[] = [];
+  let isComplete = true;
+  for (const layout of layouts) {
+    try {
+      const pair = layout.pair(service);
+      if (pair) entries.push({ key: pair.key, value: pair.value, service, layout, told: layout === layouts[0] });
+    } catch (error) {
+      if (!(error instanceof LayoutError)) throw error;
+      isComplete = false;
+      onFault(service, error.message);
+    }
+  }
+  if (isComplete) cache.set(service, { layouts, entries });
+  return entries;
 }
 
 /**
@@ -49,18 +60,8 @@ export function entriesOf(
 ): Map<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const service of services) {
-    for (const layout of layouts) {
-      let pair: Pair | undefined;
-      try {
-        pair = pairOf(service, layout);
-      } catch (error) {
-        if (!(error instanceof LayoutError)) throw error;
-        onFault(service, error.message);
-      }
-      if (pair !== undefined && !entries.has(pair.key)) {
-        entries.set(pair.key, { value: pair.value, service, layout, told: layout === layouts[0] });
-      }
-    }
+    for (const entry of listEntries(service, layouts, onFault))
+      if (!entries.has(entry.key)) entries.set(entry.key, entry);
   }
   return entries;
 }

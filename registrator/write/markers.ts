@@ -38,6 +38,9 @@ export interface MarkerEvents {
   onRetry(): void;
 }
 
+const needsMarker = ({ service, layout }: Entry, pair: StoredPair | undefined): boolean =>
+  layout.kind !== undefined && isUsable(service) && !pair?.yielded;
+
 /** Methods reject if the store is unreachable, so that the reconciler retries them in order. */
 export class Markers {
   readonly #createWriter: () => MarkerWriter;
@@ -71,7 +74,13 @@ export class Markers {
   async retract(desired: Desired, stored: Stored, isComplete: boolean, options: CallOptions): Promise<void> {
     if (this.#transient !== undefined) return;
     const usable = new Set<string>();
-    this.#forEachUsable(desired, stored, (service) => usable.add(fullName(service)));
+    let last: Service | undefined;
+    for (const entry of desired.values()) {
+      // Every removal waits for this loop, so it skips the other layouts of a marked instance.
+      if (entry.service === last || !needsMarker(entry, stored.get(entry.key))) continue;
+      last = entry.service;
+      usable.add(fullName(last));
+    }
     await this.#tolerate(async () => {
       await this.#writer.retract(usable, options);
       if (isComplete && this.#isOverdue) await this.#writer.retractInherited(usable, options);
@@ -120,25 +129,17 @@ export class Markers {
 
   #findUsable(desired: Desired, stored: Stored): Map<string, MarkedInstance> {
     const usable = new Map<string, MarkedInstance & { leases: Map<string, bigint> }>();
-    this.#forEachUsable(desired, stored, (service, prefix, pair) => {
+    for (const entry of desired.values()) {
+      const { key, service, layout } = entry;
+      const pair = stored.get(key);
+      if (!needsMarker(entry, pair)) continue;
       const { ip, port, protocol, attrs } = service;
       const name = fullName(service);
       const instance = usable.get(name) ?? { ip, port, protocol, attrs, leases: new Map() };
       usable.set(name, instance);
-      if (pair !== undefined) instance.leases.set(prefix, pair.lease);
-    });
-    return usable;
-  }
-
-  #forEachUsable(
-    desired: Desired,
-    stored: Stored,
-    visit: (service: Service, prefix: string, pair: StoredPair | undefined) => void,
-  ): void {
-    for (const [key, { service, layout }] of desired) {
-      const pair = stored.get(key);
-      if (layout.kind !== undefined && isUsable(service) && !pair?.yielded) visit(service, layout.root, pair);
+      if (pair !== undefined) instance.leases.set(layout.root, pair.lease);
     }
+    return usable;
   }
 
   async #tolerate(work: () => Promise<void>): Promise<void> {

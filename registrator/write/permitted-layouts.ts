@@ -7,6 +7,7 @@ import { isWritable, type Registry } from './registry.ts';
 
 export class PermittedLayouts {
   readonly #all: readonly Layout[];
+  readonly #explicit: readonly Layout[];
   readonly #implicit: Layout | undefined;
   readonly #registry: Registry;
   readonly #log: Logger;
@@ -16,13 +17,14 @@ export class PermittedLayouts {
 
   constructor(layouts: readonly Layout[], registry: Registry, log: Logger) {
     this.#all = layouts;
+    this.#explicit = withoutImplicit(layouts);
     this.#implicit = layouts.find(({ isImplicit }) => isImplicit);
     this.#registry = registry;
     this.#log = log;
   }
 
   get current(): readonly Layout[] {
-    return this.#isDenied ? withoutImplicit(this.#all) : this.#all;
+    return this.#isDenied ? this.#explicit : this.#all;
   }
 
   /** Returns the implicit layout if it is the cause of `error`, and leaves it out from now on. */
