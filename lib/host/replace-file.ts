@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { open, rename, rm, writeFile } from 'node:fs/promises';
+import { open, rename, rm } from 'node:fs/promises';
 
 /** Replaces a file atomically, so that even a power loss leaves the old or the new content. Only its owner can read it. */
 export async function replaceFile(path: string, text: string | Iterable<string>): Promise<void> {
@@ -7,7 +7,8 @@ export async function replaceFile(path: string, text: string | Iterable<string>)
   try {
     const file = await open(temporary, 'wx', 0o600);
     try {
-      await writeFile(file, text);
+      // Each call continues where the previous one ended.
+      for (const chunk of typeof text === 'string' ? [text] : text) await file.writeFile(chunk);
       await file.sync();
     } finally {
       await file.close();

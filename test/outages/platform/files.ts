@@ -24,12 +24,15 @@ const operations = {
     files.set(to, read(from));
     files.delete(from);
   },
-  open: (path: string) => ({
-    writeFile: async (text: string) => void files.set(path, text),
-    async sync() {},
-    async datasync() {},
-    async close() {},
-  }),
+  open(path: string) {
+    files.set(path, '');
+    return {
+      writeFile: async (text: string) => void files.set(path, read(path) + text),
+      async sync() {},
+      async datasync() {},
+      async close() {},
+    };
+  },
 };
 
 /** Other paths stay real, because the module loader reads them. */
