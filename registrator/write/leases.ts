@@ -60,6 +60,11 @@ export class Leases {
     return this.#kept.has(id);
   }
 
+  /** Includes lost leases. */
+  get ids(): ReadonlySet<bigint> {
+    return this.#own;
+  }
+
   get live(): readonly KeptLease[] {
     return [...this.#kept.values()];
   }

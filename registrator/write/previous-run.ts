@@ -53,6 +53,11 @@ export class PreviousRun {
     }
   }
 
+  /** A restore can revive the leases that this process has lost. */
+  addLeases(ids: Iterable<bigint>): void {
+    for (const id of ids) this.#leases.add(id);
+  }
+
   /** Returns the removals of the keys that are no longer wanted, and of all failure records. */
   async planSweep(
     layouts: readonly Layout[],
@@ -61,7 +66,8 @@ export class PreviousRun {
   ): Promise<Write[]> {
     const roots = [FAILURES_PREFIX, ...layouts.map(({ root }) => root)];
     const isLeftover = (key: string): boolean => !wanted.has(key) && roots.some((root) => key.startsWith(root));
-    const leases = [...this.#leases].filter((lease) => lease !== 0n && !this.#own.isOwn(lease));
+    const isCurrent = (lease: bigint): boolean => this.#own.isOwn(lease) && this.#own.isLive(lease);
+    const leases = [...this.#leases].filter((lease) => lease !== 0n && !isCurrent(lease));
     const found = (await this.#listUnleased(layouts, options)).filter(
       ({ key }) => isLeftover(key) && this.#isOfHost(key),
     );

@@ -89,8 +89,8 @@ export class Reconciler implements Writer {
   readonly #markers: Markers | undefined;
   readonly #permissions: Permissions;
   readonly #inherited: Set<bigint>;
-  /** Undefined once its keys have been removed. */
-  #previousRun: PreviousRun | undefined;
+  readonly #previousRun: PreviousRun;
+  #sweepDue = true;
   /** The leases of this agent may hold keys that it does not know about. */
   #listDue = false;
   /**
@@ -377,7 +377,7 @@ export class Reconciler implements Writer {
   }
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
-    this.#previousRun?.note(this.#stored.pairs);
+    if (this.#sweepDue) this.#previousRun.note(this.#stored.pairs);
     return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // The record of the previous run stays until the checks have a result.
@@ -410,7 +410,8 @@ export class Reconciler implements Writer {
     if (this.#wasReset) {
       this.#wasReset = false;
       // A restore can bring back the keys of previous runs, which must be taken over or removed as at startup.
-      this.#previousRun = new PreviousRun(this.#parts.registry, this.#options, this.#leases);
+      this.#sweepDue = true;
+      this.#previousRun.addLeases(this.#leases.ids);
       this.#listDue = true;
       this.#stored.forgetAll();
     }
@@ -433,7 +434,7 @@ export class Reconciler implements Writer {
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
-    if (this.#previousRun === undefined) return;
+    if (!this.#sweepDue) return;
     const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
     // The failure records of current instances are continued.
     const continued = new Set(this.#parts.records?.restorable());
@@ -443,7 +444,7 @@ export class Reconciler implements Writer {
       if (group.length === 0 || !(await this.#transactions.write(group).catch(ignoreDenial))) continue;
       this.#parts.log.info({ keys: group.map(({ key }) => key) }, 'removed keys left by a previous run');
     }
-    this.#previousRun = undefined;
+    this.#sweepDue = false;
   }
 
   #callOptions(signal = this.#stopping.signal): CallOptions {

@@ -34,7 +34,7 @@ function simulate(...args: string[]): Promise<{ code: unknown; output: string }>
 
 describe('the outage simulator', () => {
   it('finds no violation in the first seeds', async () => {
-    expect(await simulate('--seeds', '2')).toEqual({ code: 0, output: '2 passed, 0 failed\n' });
+    expect(await simulate('--seeds', '10')).toEqual({ code: 0, output: '10 passed, 0 failed\n' });
   });
 
   it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker }) => {

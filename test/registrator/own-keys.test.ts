@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../client/index.ts';
+import { prefixRange } from '../../client/key.ts';
 import { put } from '../../client/txn.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
-import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
+import { HOLDS_PREFIX, MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import { type AgentOptions, type StopPolicy, startAgent } from '../../registrator/agent.ts';
@@ -120,6 +121,26 @@ it.each([
   await start([service('web')], { sweepUnleased: true, ...options });
   expect(await registered('/services/stale/')).toEqual(left);
 });
+
+it.each(['this', 'the previous'])(
+  'removes a key that a restore brings back on a lease of %s process',
+  async (owner) => {
+    let running = await start([service('web')]);
+    const { key, value, lease } = (await client.getPrefix('/services/')).kvs[0]!;
+    if (owner !== 'this') {
+      await running.stop({ kind: 'keep' });
+      running = await start([service('web')]);
+    }
+    await client.leaseRevoke(lease);
+    await expect.poll(() => registered()).toEqual([key]);
+    running.set([]);
+    await running.agent.flush(30_000);
+    await client.leaseGrant(600, { id: lease });
+    await client.put(key, value, { lease });
+    await client.deleteRange(prefixRange(HOLDS_PREFIX));
+    await expect.poll(() => registered()).toEqual([]);
+  },
+);
 
 describe('overrides', () => {
   const many = Array.from({ length: OVERRIDE_RANGES_MAX + 1 }, (_, at) => at + 1_000);
