@@ -13,8 +13,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 /** No login is attempted for this long after the server had too many. */
 const OVERLOAD_PAUSE_MS_MIN = 200;
 const OVERLOAD_PAUSE_MS_MAX = 10_000;
-/** A call waits this long for those pauses, which is enough for clients that start together behind one address. */
-const OVERLOAD_WAIT_MS_MAX = 2_000;
+/** A call sits out those pauses as long as it keeps this much of its time, or half of it, for the login and itself. */
+const RESERVED_MS = 2_500;
 
 export interface Credentials {
   /** With `password`: they are exchanged for a token before the first call. */
@@ -72,7 +72,8 @@ export class Login {
   }
 
   async #logIn(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
-    const latestMs = performance.now() + Math.min(OVERLOAD_WAIT_MS_MAX, (deadline - Date.now()) / 2);
+    const remainingMs = deadline - Date.now();
+    const latestMs = performance.now() + remainingMs - Math.min(RESERVED_MS, remainingMs / 2);
     while (!this.#done) {
       if (this.#overload !== undefined) {
         if (this.#overload.untilMs > latestMs) throw this.#overload.error;

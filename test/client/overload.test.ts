@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../client/index.ts';
 import { rosterError } from '../../core/errors.ts';
 
@@ -33,20 +33,20 @@ it('pauses the logins of all calls after the server had too many', async () => {
     stream.on('error', () => {}).respond(headers, { endStream: true });
   });
   const { client } = await connect(server, { user: 'a', password: 'b', dialTimeoutMs: 30_000, timeoutMs: 30_000 });
-  await Promise.all(Array.from({ length: 20 }, () => expect(client.get('a')).rejects.toThrow(message)));
-  // The shortest pauses are 0.2, 0.2, 0.4 and 0.8 s, and a call waits for 2 s.
-  expect(logins).toBeLessThanOrEqual(5);
+  await Promise.all(
+    Array.from({ length: 20 }, () => expect(client.get('a', { timeoutMs: 8_000 })).rejects.toThrow(message)),
+  );
+  // The shortest pauses are 0.2, 0.2, 0.4, 0.8, 1.6 and 3.2 s, and the call waits for 5.5 s.
+  expect(logins).toBeLessThanOrEqual(6);
 });
 
-it('retries a login that the server had no room for', async () => {
-  const errors = [rosterError('RequestTooManyRequests'), rosterError('AuthFailed')];
+it('retries a login that the server had no room for, for as long as the call has time', async () => {
+  const errors = [...Array(5).fill(rosterError('RequestTooManyRequests')), rosterError('AuthFailed')];
   const server = createHttp2Server().on('stream', (stream) => {
     const { status, message } = errors.shift()!;
     const headers = { 'content-type': 'application/grpc', 'grpc-status': status, 'grpc-message': message };
     stream.on('error', () => {}).respond(headers, { endStream: true });
   });
   const { client } = await connect(server, { user: 'a', password: 'b', dialTimeoutMs: 30_000, timeoutMs: 30_000 });
-  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
-  onTestFinished(() => clock.mockRestore());
   await expect(client.get('a')).rejects.toMatchObject({ code: 'AuthFailed' });
 });
