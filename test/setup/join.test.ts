@@ -100,6 +100,25 @@ describe('roster join', () => {
     expect(step).toBeGreaterThanOrEqual(5);
   }, 300_000);
 
+  it('replaces a member on its own host only after its data has been moved aside, every time', async () => {
+    const { endpoint, expectMembers } = await createCluster(2);
+    const host = await createHost('c');
+    const replace = () => host.join(endpoint, '--replace=c');
+    await host.join(endpoint);
+    for (const wasReplaced of [false, true]) {
+      const member = host.start();
+      await member.says('promoted to voter');
+      await member.says('serving clients');
+      if (wasReplaced) await replace();
+      else await expect(replace()).rejects.toThrow('this host still has its data');
+      await member.end('SIGTERM');
+      await expect(replace()).rejects.toThrow('this host still has its data');
+      rmSync(host.dataDir, { recursive: true });
+      await replace();
+      await expectMembers('learner', 'm1', 'm2');
+    }
+  });
+
   it('does not promote a member that fails to start', async () => {
     const { endpoint, expectMembers, expectQuorum } = await createCluster(1);
     const [host, next] = [await createHost('m2'), await createHost('m3')];

@@ -7,10 +7,11 @@ import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
+import { setupError } from '../setup/files.ts';
 import type { MemberSetup } from '../setup/member-setup.ts';
 import { checkDataDir, SERVICES, systemctl } from '../setup/services.ts';
 import { type Cluster, labelOf, planJoin } from './plan.ts';
-import { checkPeerAccess, checkRemoval, lacksQuorum } from './preflight.ts';
+import { checkPeerAccess, checkRemoval, lacksQuorum, responds } from './preflight.ts';
 
 const RETRY_MS = 500;
 const NO_QUORUM = `no quorum
@@ -89,14 +90,16 @@ export class Join {
   /** Returns this member's ID. */
   async #enroll(): Promise<bigint> {
     const { client, setup, replace, report } = this.#options;
-    const { self, remove, peers } = planJoin(await this.#readCluster(), {
+    const isResumed = setup.file.variables[REPLACED] === replace;
+    const { self, remove, peers, replacesSelf } = planJoin(await this.#readCluster(), {
       name: this.#name,
       peerUrl: this.#peerUrl,
       dataDir: setup.flags['data-dir'],
       identity: setup.readIdentity(),
       replace,
-      isResumed: setup.file.variables[REPLACED] === replace,
+      isResumed,
     });
+    if (self !== undefined && replacesSelf) await this.#checkRepetition(self, isResumed);
     if (remove !== undefined) await checkRemoval(client, remove, peers);
     if (self === undefined) await checkPeerAccess(setup.flags, peers);
     // Local failures must surface before the cluster changes.
@@ -109,6 +112,16 @@ export class Join {
     const id = self?.ID ?? (await this.#addLearner());
     report(`wrote ${setup.file.path}`);
     return id;
+  }
+
+  /** A member that is replaced because of its data must not restart with that data. */
+  async #checkRepetition(self: Member, isResumed: boolean): Promise<void> {
+    const { client, setup, report } = this.#options;
+    const advice = `stop the service and move ${setup.flags['data-dir']} aside`;
+    if (!isResumed || !(self.isLearner || (await responds(client, self)))) {
+      throw setupError(`cannot replace ${labelOf(self)}: this host still has its data\nFirst ${advice}.`);
+    }
+    report(`${labelOf(self)} keeps its data from an earlier replacement\nTo replace it again, ${advice}.`);
   }
 
   async #addLearner(): Promise<bigint> {

@@ -26,6 +26,8 @@ export interface JoinPlan {
   /** The candidate's entry, if it has been added. */
   readonly self: Member | undefined;
   readonly remove: Member | undefined;
+  /** The member to replace is the one in the data directory. */
+  readonly replacesSelf: boolean;
   /** The other members that remain. */
   readonly peers: readonly Member[];
 }
@@ -38,7 +40,8 @@ export function planJoin(cluster: Cluster, candidate: Candidate): JoinPlan {
   const remove = findReplaced(cluster, candidate, self);
   const peers = cluster.members.filter((member) => member !== self && member !== remove);
   for (const peer of peers) checkPeer(peer, candidate);
-  return { self, remove, peers };
+  const [named] = findMembers(cluster.members, candidate.replace);
+  return { self, remove, peers, replacesSelf: candidate.identity !== undefined && named === self };
 }
 
 function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: Candidate): Member | undefined {

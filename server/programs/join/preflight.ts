@@ -42,7 +42,7 @@ export async function lacksQuorum(client: Client, endpoints: readonly string[]):
   return responses.length > 0 && responses.every(({ value }) => value.leader === 0n);
 }
 
-async function responds(client: Client, { ID, clientURLs }: Member): Promise<boolean> {
+export async function responds(client: Client, { ID, clientURLs }: Member): Promise<boolean> {
   const results = await Promise.allSettled(clientURLs.map((url) => client.status(url, { timeoutMs: TIMEOUT_MS })));
   return results.some((result) => result.status === 'fulfilled' && result.value.header?.member_id === ID);
 }
