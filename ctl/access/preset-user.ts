@@ -8,7 +8,7 @@ import { type ErrorCode, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { type AuthUserAddRequest, type Permission, PermissionType } from '../../core/wire/messages.ts';
 import type { Grant } from '../../model/access/presets.ts';
-import type { Context } from '../context.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
 import { change } from '../v3/confirmed-change.ts';
 import type { ScopedPreset } from './preset-flags.ts';
 
@@ -24,11 +24,20 @@ export async function addPresetUser(
   const { client, call } = context;
   const role = preset === 'backup' ? BACKUP_ROLE : `roster:${preset}:${name}`;
   const existing = await client.call(rpcs.userGet, { name }, call).catch(ignore('UserNotFound'));
+  if (existing === undefined && role !== BACKUP_ROLE) await checkLeftoverRole(context, role, grants);
   if (existing === undefined) await client.call(rpcs.userAdd, await describeUser(), call);
   else context.warn(`User ${name} already exists, and keeps its password and roles`);
   await completeRole(context, role, grants);
   const outcome = existing === undefined ? `User ${name} created with role ${role}` : `User ${name} has role ${role}`;
   await change(context, rpcs.userGrantRole, { user: name, role }, outcome);
+}
+
+/** A role outlives its user, and a new user with the same name must not inherit a wider scope. */
+async function checkLeftoverRole({ client, call }: Context, role: string, grants: readonly Grant[]): Promise<void> {
+  const leftover = await client.call(rpcs.roleGet, { role }, call).catch(ignore('RoleNotFound'));
+  const wanted = grants.map(toPermission);
+  if (leftover === undefined || leftover.perm.every((perm) => isListed(perm, wanted))) return;
+  throw new CommandError(`role ${role} exists with other permissions; delete it first`, Exit.ERROR);
 }
 
 async function completeRole(context: Context, role: string, grants: readonly Grant[]): Promise<void> {

@@ -183,6 +183,14 @@ describe('user add --preset', () => {
     expect(await succeed('auth status', 'viewer')).toBe(before);
   });
 
+  it('does not give a new user the wider role of a deleted one', async () => {
+    const add = (prefix: string) => `user add bob:pw --preset publisher --prefix ${prefix}`;
+    for (const line of [add('/secret'), 'user delete bob', add('/secret'), 'user delete bob']) await succeed(line);
+    expect(await ctl(add('/other'))).toMatchObject({ code: 1, stderr: expect.stringContaining('delete it first') });
+    expect(await succeed('user list')).not.toContain('bob');
+    for (const line of ['role delete roster:publisher:bob', add('/other')]) await succeed(line);
+  });
+
   it.each([
     ['--preset admin', 'must be one of'],
     ['--service web', 'requires --preset'],
