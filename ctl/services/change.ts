@@ -1,7 +1,14 @@
 /** Drains, resumes or reweights instances, and waits until the change has taken effect. */
 import { groupBy } from '../../model/fleet/group.ts';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
-import { type Instance, type InstanceName, readWeightAttribute } from '../../model/services/instance.ts';
+import { isUsable } from '../../model/services/catalog.ts';
+import { formatAddressKey } from '../../model/services/hold-marker.ts';
+import {
+  formatEndpoint,
+  type Instance,
+  type InstanceName,
+  readWeightAttribute,
+} from '../../model/services/instance.ts';
 import { CommandError, type Context } from '../context.ts';
 import { printable, printText } from '../output/columns.ts';
 import type { PrefixFlags, Scope, View } from './read-fleet.ts';
@@ -103,13 +110,20 @@ export async function applyChange(
   const written = await writeOverrides(context, targets, change.edit);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still be in a file.
-  const files = await confirm(context, flags.wait ? written : affected, change, flags).catch((error: unknown) => {
-    if (error instanceof CommandError)
-      error.hint = 'the override is saved; "rosterctl service explain" shows its effect';
-    throw error;
-  });
-  const listing = files.filter(({ unusable }) => unusable !== undefined);
-  for (const { path, node, unusable = [] } of listing) {
+  const { files, duplicates } = await confirm(context, flags.wait ? written : affected, change, flags).catch(
+    (error: unknown) => {
+      if (error instanceof CommandError)
+        error.hint = 'the override is saved; "rosterctl service explain" shows its effect';
+      throw error;
+    },
+  );
+  for (const [address, others] of groupBy(duplicates, formatEndpoint)) {
+    const ids = listNames([...new Set(others.map(({ id }) => id))]);
+    context.warn(`Warning: ${printable(address)} may still receive traffic: it is also registered as ${ids}`);
+  }
+  const listing = files.filter(({ unusable }) => unusable !== undefined || duplicates.length > 0);
+  for (const { path, node, unusable } of listing) {
+    if (unusable === undefined) continue;
     const file = printable(`${path} on ${node}`);
     context.warn(
       `Warning: ${file} may still send traffic to ${listNames(unusable)}: its template selects drained instances`,
@@ -145,13 +159,19 @@ function describeKept({ after, drainedNode }: Written): string {
   return drainedNode === undefined ? 'drained by "service drain"' : 'drained by "node drain"';
 }
 
-function confirm(
+interface Outcome {
+  readonly files: readonly RenderedFile[];
+  /** Healthy instances of the same service at the address of one that was taken out of service. */
+  readonly duplicates: readonly Instance[];
+}
+
+async function confirm(
   context: Context,
   targets: readonly InstanceName[],
   change: Change,
   flags: ChangeFlags,
-): Promise<readonly RenderedFile[]> {
-  if (targets.length === 0) return Promise.resolve([]);
+): Promise<Outcome> {
+  if (targets.length === 0) return { files: [], duplicates: [] };
   const byService = [...groupBy(targets, ({ name }) => name)].map(([name, all]) => ({
     name,
     ids: all.map(({ id }) => id),
@@ -163,7 +183,9 @@ function confirm(
     required: flags.wait ? ['instances', 'files', 'nodes'] : ['instances'],
   };
   const timeoutMs = flags.timeout ?? (flags.wait ? WAIT_TIMEOUT_MS : context.globals.commandTimeoutMs);
-  return waitUntil(context, scope, timeoutMs, (view) => {
+  let duplicates: Instance[] = [];
+  const files = await waitUntil(context, scope, timeoutMs, (view) => {
+    duplicates = byService.flatMap(({ name, ids }) => findDuplicates(view, name, new Set(ids)));
     const unchanged = byService.flatMap(({ name, ids }) => findUnchanged(view, name, new Set(ids), change));
     const pending =
       unchanged.length === 0
@@ -177,6 +199,14 @@ function confirm(
       );
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
+  return { files, duplicates };
+}
+
+function findDuplicates(view: View, service: string, ids: ReadonlySet<string>): Instance[] {
+  const instances = instanceRecords(view, service).map(({ instance }) => instance);
+  const withdrawn = instances.filter((each) => ids.has(each.id) && isWithdrawn(each));
+  const addresses = new Set(withdrawn.map(formatAddressKey));
+  return instances.filter((each) => !ids.has(each.id) && isUsable(each) && addresses.has(formatAddressKey(each)));
 }
 
 function findUnchanged(view: View, service: string, ids: ReadonlySet<string>, { isApplied }: Change): string[] {

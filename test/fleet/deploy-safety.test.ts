@@ -94,6 +94,27 @@ describe.concurrent('service and node commands', () => {
       expect((await site.ctl('node drain b --wait --timeout 200ms')).stderr).toContain('no agent has applied');
     }));
 
+  it('warn while another instance has the address of a drained one', ({ expect }) =>
+    withSite(async (site) => {
+      await site.agent('a', [
+        { name: 'web', id: 'old', port: 81 },
+        { name: 'web', id: 'new', port: 81 },
+        { name: 'web', id: 'other', port: 82 },
+      ]);
+      await startRenderer(site, { out: '{{range service "web"}}{{.Port}} {{end}}' });
+      await site.until('service explain web', /out on lb: up to date/);
+      expect(await site.ctl('service drain web old --wait')).toMatchObject({
+        stdout: 'Draining old. Applied to out on lb.\n',
+        stderr: expect.stringMatching(/:81 may still receive traffic: it is also registered as new\n/),
+      });
+      expect((await site.ctl('service maintenance web old')).stderr).toContain('also registered as new');
+      expect(await site.ctl('service drain web new --wait')).toMatchObject({
+        stdout: 'Draining new. Removed from out on lb.\n',
+        stderr: '',
+      });
+      expect(site.read('out.live')).toBe('82 ');
+    }));
+
   it('require a new passing check after a drain', ({ expect }) =>
     withSite(async (site) => {
       const port = await freePort();
