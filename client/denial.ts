@@ -11,6 +11,10 @@ type Client = Pick<EtcdClient, 'txn'>;
 export const isDenial = (error: unknown): error is RosterError =>
   error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;
 
+export function ignoreDenial(error: unknown): undefined {
+  if (!isDenial(error)) throw error;
+}
+
 /** Returns a copy of `error` that names the range. */
 export function nameDenial(
   error: RosterError,

@@ -243,7 +243,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
           client: target.markerClient,
           writer: options.markerWriter ?? options.hostname,
           isTransient: options.isTransient,
-          adoptsInstances: isReplica,
+          isReplica,
         },
       },
     );

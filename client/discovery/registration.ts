@@ -20,7 +20,7 @@ import {
 } from '../../model/services/layout.ts';
 import type { CallOptions } from '../api.ts';
 import { checkName, namesCheck, wrong } from '../call-options.ts';
-import { ignoreRejection, releaseAddresses } from '../holds/marker-writer.ts';
+import { ignoreRejection, releaseAddresses } from '../holds/address-claims.ts';
 import { valueBytes } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import type { OptionNames } from '../options/option-names.ts';

@@ -36,6 +36,10 @@ export class MarkerContents {
     return this.#markers.has(key) || this.#addresses.has(key);
   }
 
+  listNamesAt(addressKey: string): string[] {
+    return [...(this.#namesByAddress.get(addressKey) ?? [])];
+  }
+
   /** Markers come first, so that whoever claims an address finds the markers that its record names. */
   listChanged(stored: ReadonlyMap<string, { readonly content: Content } | undefined>): [key: string, Content][] {
     const changed: [string, Content][] = [];

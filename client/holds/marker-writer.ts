@@ -6,31 +6,35 @@ import type { KeyValue, LeaseTimeToLiveResponse, RequestOp } from '../../core/wi
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import {
   ADDRESSES_PREFIX,
-  formatAddressKey,
+  formatSentinelKey,
   formatWriterPrefix,
   MARKER_TTL_SECONDS,
   MARKERS_PREFIX,
-  readAddressRecord,
   readMarker,
   readWriterRecord,
   writeMarker,
   writeWriterRecord,
 } from '../../model/services/hold-marker.ts';
-import type { Instance } from '../../model/services/instance.ts';
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { valueBytes } from '../key.ts';
 import { hasCode } from '../presence/lease-writer.ts';
 import { textOf } from '../text/entry.ts';
-import { del, get, hasLease, pairAt, put } from '../txn.ts';
+import { del, hasLease, put } from '../txn.ts';
+import { evictMarkers, ignoreRejection, listEvictions, serviceOf } from './address-claims.ts';
+import { commitInBatches, readInBatches } from './batches.ts';
 import { type Content, type MarkedInstances, MarkerContents } from './marker-contents.ts';
-
-/** etcd allows 128 operations in a transaction, and nested ones only what their parent leaves. */
-const BATCH_OPS_MAX = 100;
 
 export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
   leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
   leaseTimeToLive?(id: bigint, options?: CallOptions & { keys?: boolean }): Promise<LeaseTimeToLiveResponse>;
 };
+
+export interface MarkerWriterEvents {
+  /** The store has lost acknowledged writes. */
+  onReset?(): void;
+  /** Other writers have registered these instances at addresses that this one uses for the same services. */
+  onDuplicates?(fullNames: readonly string[]): void;
+}
 
 interface Written {
   readonly content: Content;
@@ -41,7 +45,7 @@ interface Written {
 export class MarkerWriter {
   readonly #client: MarkerClient;
   readonly #writer: string;
-  readonly #onReset: () => void;
+  readonly #events: MarkerWriterEvents;
   readonly #wanted = new MarkerContents();
   /** By key; undefined if the key must be written again. */
   readonly #stored = new Map<string, Written | undefined>();
@@ -57,19 +61,21 @@ export class MarkerWriter {
   #sinceMs = Date.now();
   #writtenMs = 0;
 
-  /**
-   * `writer` stays the same across restarts, and is unique among the running writers. `onReset` is called when the store
-   * has lost acknowledged writes.
-   */
-  constructor(client: MarkerClient, writer: string, onReset: () => void = () => {}) {
+  /** `writer` stays the same across restarts, and is unique among the running writers. */
+  constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}) {
     this.#client = client;
     this.#writer = writer;
-    this.#onReset = onReset;
+    this.#events = events;
   }
 
-  /** The key of the writer record, once it has been written. Its deletion calls for {@link verify}. */
-  get recordKey(): string | undefined {
-    return this.#lease && this.#recordRevision > 0 ? this.#recordKey(this.#lease) : undefined;
+  /** Undefined until it has been written. Its deletion calls for {@link verify}. */
+  get sentinelKey(): string | undefined {
+    return this.#lease && this.#recordRevision > 0 ? formatSentinelKey(this.#lease.id) : undefined;
+  }
+
+  /** Makes the next {@link publish} rewrite the writer record, even if no marker has changed. */
+  touch(): void {
+    this.#isRecordDue = true;
   }
 
   /** Must succeed before an instance is removed. Only deletes, which a full store still allows. */
@@ -90,7 +96,8 @@ export class MarkerWriter {
 
   async #delete(keys: readonly string[], options: CallOptions): Promise<void> {
     for (const key of keys) this.#stored.set(key, undefined);
-    await this.#commit(
+    await commitInBatches(
+      this.#client,
       keys.map((key) => this.#ifOwn(key, del(key))),
       options,
     );
@@ -109,7 +116,8 @@ export class MarkerWriter {
     if (!this.#isSweepDue) return;
     this.#inherited ??= await this.#listInherited(options);
     const unusable = [...this.#inherited].filter(([key]) => !usable.has(key.slice(MARKERS_PREFIX.length)));
-    await this.#commit(
+    await commitInBatches(
+      this.#client,
       unusable.map(([key, lease]) => this.#ifOwn(key, del(key), lease)),
       options,
     );
@@ -121,8 +129,16 @@ export class MarkerWriter {
     const lease = this.#lease;
     if (lease === undefined) return;
     const keys = [...this.#markerNames.keys()];
-    const [record, ...markers] = await this.#read([this.#recordKey(lease), ...keys], options);
+    const [recordKey, sentinelKey] = [this.#recordKey(lease), formatSentinelKey(lease.id)];
+    let [record, sentinel, ...markers] = await readInBatches(this.#client, [recordKey, sentinelKey, ...keys], options);
     if (this.#isOutdated(record)) return this.#startOver(options);
+    if (sentinel === undefined) {
+      await commitInBatches(this.#client, [this.#ifOwn(recordKey, putSentinel(lease.id))], options).catch(
+        ignoreRejection,
+      );
+      // Evictions go unnoticed while there is no sentinel.
+      markers = await readInBatches(this.#client, keys, options);
+    }
     for (const [index, key] of keys.entries()) {
       if (!isSettled(markers[index], this.#stored.get(key)?.text, lease.id)) this.#stored.set(key, undefined);
     }
@@ -178,10 +194,10 @@ export class MarkerWriter {
     const { id } = this.#lease;
     const recordKey = this.#recordKey(this.#lease);
     const claimed = changed.map(([key]) => key).filter((key) => key.startsWith(ADDRESSES_PREFIX));
-    const [record, ...addresses] = await this.#read([recordKey, ...claimed], options);
+    const [record, ...addresses] = await readInBatches(this.#client, [recordKey, ...claimed], options);
     if (this.#isOutdated(record)) return false;
 
-    const evicted = addresses.flatMap((kv) => (kv?.lease === id ? [] : toMarkerKeys(kv)));
+    await this.#claim(addresses, options);
     // Both stay in order if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
     const written = changed.map(([key, content]): [string, Written] => {
@@ -199,9 +215,10 @@ export class MarkerWriter {
       if (typeof content !== 'string') this.#markerNames.set(key, content.name);
     }
     try {
-      this.#recordRevision = await this.#commit(
+      this.#recordRevision = await commitInBatches(
+        this.#client,
         [
-          ...[...new Set(evicted)].filter((key) => !wanted.has(key)).map((key) => del(key)),
+          ...(this.#recordRevision === 0 ? [putSentinel(id)] : []),
           ...vacated.map((key) => this.#ifOwn(key, del(key))),
           ...written.map(([key, { text }]) => put(key, valueBytes(text), id)),
           put(recordKey, valueBytes(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs })), id),
@@ -216,6 +233,19 @@ export class MarkerWriter {
     for (const [key, each] of written) this.#stored.set(key, each);
     this.#isRecordDue = false;
     return true;
+  }
+
+  async #claim(addressRecords: readonly (KeyValue | undefined)[], options: CallOptions): Promise<void> {
+    const evictions = listEvictions(addressRecords).filter(
+      ({ name, lease }) => lease !== this.#lease?.id && !this.#wanted.has(MARKERS_PREFIX + name),
+    );
+    if (evictions.length === 0) return;
+    await evictMarkers(this.#client, evictions, options);
+    const ownLeases = new Set((await this.#listRecords(options)).map(({ lease }) => lease));
+    const duplicates = evictions.filter(({ name, addressKey, lease }) => {
+      return !ownLeases.has(lease) && this.#wanted.listNamesAt(addressKey).map(serviceOf).includes(serviceOf(name));
+    });
+    if (duplicates.length > 0) this.#events.onDuplicates?.(duplicates.map(({ name }) => name));
   }
 
   /** A later revision is no reset, but a write whose response was lost. */
@@ -235,7 +265,7 @@ export class MarkerWriter {
     // A second process with the same name has revoked the lease. To do the same would start an endless exchange.
     if (others.some((record) => record !== undefined && record.writtenMs > this.#writtenMs)) return;
     this.#isSweepDue = true;
-    this.#onReset();
+    this.#events.onReset?.();
   }
 
   async #sweep(options: CallOptions): Promise<void> {
@@ -271,50 +301,9 @@ export class MarkerWriter {
   #ifOwn(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
     return { request_txn: { compare: [hasLease(key, lease)], success: [operation], failure: [] } };
   }
-
-  async #read(keys: readonly string[], options: CallOptions): Promise<(KeyValue | undefined)[]> {
-    const found: (KeyValue | undefined)[] = [];
-    for (let start = 0; start < keys.length; start += BATCH_OPS_MAX) {
-      const batch = keys.slice(start, start + BATCH_OPS_MAX);
-      const response = await this.#client.txn({ success: batch.map((key) => get(key)) }, options);
-      found.push(...batch.map((_, index) => pairAt(response, index)));
-    }
-    return found;
-  }
-
-  /** Resolves with the revision of the last operation. */
-  async #commit(operations: readonly RequestOp[], options: CallOptions): Promise<number> {
-    let revision = 0;
-    for (let start = 0; start < operations.length; start += BATCH_OPS_MAX) {
-      const { header } = await this.#client.txn({ success: operations.slice(start, start + BATCH_OPS_MAX) }, options);
-      revision = header?.revision ?? 0;
-    }
-    return revision;
-  }
 }
 
-/** For instances without markers of their own: ends the holds of the previous users of their addresses. */
-export async function releaseAddresses(
-  client: Pick<MarkerClient, 'txn'>,
-  instances: ReadonlyMap<string, Pick<Instance, 'ip' | 'port' | 'protocol'>>,
-  options: CallOptions,
-): Promise<void> {
-  for (const instance of instances.values()) {
-    const record = pairAt(await client.txn({ success: [get(formatAddressKey(instance))] }, options), 0);
-    const keys = toMarkerKeys(record).filter((key) => !instances.has(key.slice(MARKERS_PREFIX.length)));
-    if (keys.length > 0) await client.txn({ success: keys.slice(0, BATCH_OPS_MAX).map((key) => del(key)) }, options);
-  }
-}
-
-/** Users need no permission for holds. */
-export function ignoreRejection(error: unknown): void {
-  if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
-}
-
-/** The markers of the instances in an address record. An owner that is still running restores them. */
-function toMarkerKeys(record: KeyValue | undefined): string[] {
-  return record === undefined ? [] : readAddressRecord(textOf(record.value)).map((name) => MARKERS_PREFIX + name);
-}
+const putSentinel = (lease: bigint): RequestOp => put(formatSentinelKey(lease), undefined, lease);
 
 /** Another writer can have the same name and ID under other prefixes. The later marker wins, as two would never settle. */
 function isSettled(found: KeyValue | undefined, written: string | undefined, lease: bigint): boolean {

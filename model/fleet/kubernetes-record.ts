@@ -21,6 +21,9 @@ export const formatKubernetesKey = (cluster: string): string => `${formatNodePre
 
 export const formatKubernetesElection = (cluster: string): string => `${formatNodePrefix(cluster)}kubernetes/election`;
 
+/** The name under which the leader writes hold markers. */
+export const formatKubernetesWriter = (cluster: string): string => `${cluster}/kubernetes`;
+
 export function writeKubernetesRecord({ uid, leader, leases }: KubernetesRecord): string {
   return JSON.stringify({ uid, leader, leases: leases.map((id) => id.toString(16)) });
 }

@@ -87,6 +87,12 @@ export function formatAddressKey(instance: Pick<Instance, 'ip' | 'port' | 'proto
   return `${ADDRESSES_PREFIX}${instance.protocol}/${formatEndpoint(instance)}`;
 }
 
+/**
+ * An empty key on a writer's lease. Whoever claims one of the writer's addresses deletes it, so that the writer needs one
+ * watch instead of one per marker.
+ */
+export const formatSentinelKey = (lease: bigint): string => `${ADDRESSES_PREFIX}sentinels/${lease.toString(16)}`;
+
 /** Instances are named `<name>/<id>`. */
 export function writeAddressRecord(instances: readonly string[]): string {
   return JSON.stringify({ instances: [...instances].sort() });

@@ -11,6 +11,7 @@ import { EngineError } from '../../lib/host/docker/engine.ts';
 import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { aborted } from '../../lib/host/wait.ts';
+import { formatKubernetesWriter } from '../../model/fleet/kubernetes-record.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent.ts';
 import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
@@ -154,7 +155,7 @@ export function agentOptions(flags: AgentFlags, env: Environment, context: CliCo
   const cluster = findClusterName(flags);
   const options: AgentOptions = {
     ...serviceOptions(flags, flags.internal),
-    ...(cluster && { hostname: cluster, markerWriter: `${cluster}/kubernetes` }),
+    ...(cluster && { hostname: cluster, markerWriter: formatKubernetesWriter(cluster) }),
     nodeMeta: flags.nodeMeta ?? {},
     isConsulServer: flags.consulServer ?? false,
     allAddresses: flags.allAddresses ?? false,

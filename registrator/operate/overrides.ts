@@ -5,7 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../client/api.ts';
-import { isDenial } from '../../client/denial.ts';
+import { ignoreDenial, isDenial } from '../../client/denial.ts';
 import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
@@ -23,7 +23,6 @@ import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/servi
 import type { RunningAgent } from '../agent.ts';
 import type { Service } from '../service.ts';
 import type { RemoteInput } from '../write/reconcile.ts';
-import { ignoreDenial } from '../write/refusal.ts';
 
 /** All ranges are read in one transaction. An agent that needs more follows whole services, and then all overrides. */
 export const OVERRIDE_RANGES_MAX = 100;

@@ -1,13 +1,9 @@
 /** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
 
 import type { CallOptions } from '../../client/api.ts';
+import { ignoreRejection, releaseAddresses } from '../../client/holds/address-claims.ts';
 import type { MarkedInstance } from '../../client/holds/marker-contents.ts';
-import {
-  ignoreRejection,
-  type MarkerClient,
-  MarkerWriter,
-  releaseAddresses,
-} from '../../client/holds/marker-writer.ts';
+import { type MarkerClient, MarkerWriter } from '../../client/holds/marker-writer.ts';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
@@ -27,8 +23,8 @@ export interface MarkerOptions {
   readonly writer: string;
   /** The instances are meant to expire, and only end the holds of their addresses. */
   readonly isTransient?: boolean | undefined;
-  /** The first pass deletes instances of the previous run, so their markers must be retracted before it. */
-  readonly adoptsInstances?: boolean;
+  /** A replica's first pass deletes instances of the previous leader, so their markers must be retracted before it. */
+  readonly isReplica?: boolean;
 }
 
 export interface MarkerEvents {
@@ -51,23 +47,35 @@ export class Markers {
   #isRejected = false;
   /** A complete pass has begun and has not published yet. */
   #isOverdue: boolean;
+  readonly #isReplica: boolean;
   readonly #transient: MarkerClient | undefined;
 
   constructor(
-    { client, writer, isTransient, adoptsInstances = false }: MarkerOptions,
+    { client, writer, isTransient, isReplica = false }: MarkerOptions,
     log: Logger,
     { onReset, onRetry }: MarkerEvents,
   ) {
-    this.#createWriter = () => new MarkerWriter(client, writer, onReset);
+    const onDuplicates = (names: readonly string[]): void =>
+      log.warn(
+        { count: names.length, example: names[0] },
+        'another agent has registered the same addresses under other IDs; after a rename, repeat drains and weight overrides',
+      );
+    this.#createWriter = () => new MarkerWriter(client, writer, { onReset, onDuplicates });
     this.#writer = this.#createWriter();
     this.#transient = isTransient ? client : undefined;
-    this.#isOverdue = adoptsInstances;
+    this.#isOverdue = isReplica;
+    this.#isReplica = isReplica;
     this.#log = log;
     this.#onRetry = onRetry;
   }
 
-  get recordKey(): string | undefined {
-    return this.#writer.recordKey;
+  get sentinelKey(): string | undefined {
+    return this.#writer.sentinelKey;
+  }
+
+  /** Called before any instance is written. Replicas tell from the writer record whether they have missed a change. */
+  noteWrite(): void {
+    if (this.#isReplica) this.#writer.touch();
   }
 
   /** Runs before the instances are written. */

@@ -6,13 +6,13 @@
  * attributed expire with their lease.
  */
 import type { CallOptions } from '../../client/api.ts';
+import { ignoreDenial } from '../../client/denial.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { readInstance } from '../../model/services/layout.ts';
 import { isIdOfHost } from '../service.ts';
 import type { Layout } from './layouts.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
-import { ignoreDenial } from './refusal.ts';
 import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registry.ts';
 
 /** Keys without a lease can only be found by a scan, which is limited to this unless there is a reason to expect some. */

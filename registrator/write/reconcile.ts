@@ -5,7 +5,7 @@
  */
 
 import type { CallOptions } from '../../client/api.ts';
-import { isDenial } from '../../client/denial.ts';
+import { ignoreDenial, isDenial } from '../../client/denial.ts';
 import { hasCode } from '../../client/presence/lease-writer.ts';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -24,7 +24,7 @@ import { Permissions } from './permissions.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, Records } from './records.ts';
-import { ignoreDenial, refusalText } from './refusal.ts';
+import { refusalText } from './refusal.ts';
 import { listLeasedKeys, type Registry } from './registry.ts';
 import { Rivals } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
@@ -80,7 +80,7 @@ export class Reconciler implements Writer {
   readonly #leases: Leases;
   readonly #stored: StoredKeys;
   readonly #watches: KeyWatches;
-  /** Detects a deletion of the hold prefix. Single markers are only checked periodically, to save a watch for each. */
+  /** Detects evicted markers and a deletion of the hold prefix. Other damage is found by the periodic comparison. */
   readonly #markerWatch: KeyWatches;
   readonly #announcer: Announcer;
   readonly #rivals: Rivals;
@@ -310,8 +310,8 @@ export class Reconciler implements Writer {
       this.#announcer.compare(desired, pairs);
     }
     await this.#markers?.publish(desired, pairs, { isComplete, isVerifying }, this.#callOptions());
-    const recordKey = this.#markers?.recordKey;
-    this.#markerWatch.update(new Map(recordKey === undefined ? [] : [[recordKey, {}]]));
+    const sentinelKey = this.#markers?.sentinelKey;
+    this.#markerWatch.update(new Map(sentinelKey === undefined ? [] : [[sentinelKey, {}]]));
     if (isComplete) await this.#sweep(desired);
   }
 
@@ -378,7 +378,9 @@ export class Reconciler implements Writer {
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
     if (this.#sweepDue) this.#previousRun.note(this.#stored.pairs);
-    return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
+    const writes = planWrites(desired, this.#stored.pairs, this.#leases);
+    if (writes.length > 0) this.#markers?.noteWrite();
+    return writes.filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // The record of the previous run stays until the checks have a result.
       if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;

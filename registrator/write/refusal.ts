@@ -1,11 +1,6 @@
 /** Explains errors of the store to the operator of an agent. */
-import { isDenial } from '../../client/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
-
-export function ignoreDenial(error: unknown): undefined {
-  if (!isDenial(error)) throw error;
-}
 
 /** Returns the reason of a failed call, with advice if there is any. */
 export function refusalText(error: unknown, prefixes: readonly string[] = []): string {

@@ -4,7 +4,7 @@
  */
 
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../client/api.ts';
-import { ignoreDenial } from './refusal.ts';
+import { ignoreDenial } from '../../client/denial.ts';
 
 /**
  * Limit on the keys of one read or write. It is below etcd's --max-txn-ops (128), because etcd allows nested

@@ -142,6 +142,42 @@ it.each(['this', 'the previous'])(
   },
 );
 
+describe('an address of two agents', () => {
+  const listMarkers = async (root: Client) =>
+    (await root.getPrefix(MARKERS_PREFIX)).kvs.map(({ key }) => key.slice(MARKERS_PREFIX.length));
+  const onHost = (host: string, name = 'web') => [{ ...service(name), id: host }];
+  const warnings = ({ log }: { log: { lines: string[] } }) => log.lines.filter((line) => line.startsWith('warn'));
+
+  it('keeps both markers through restarts, without waiting for the periodic comparison', async () => {
+    const startHost = (hostname: string) => start(onHost(hostname), { hostname, verifyMs: 3_600_000 });
+    const agents = { a: await startHost('a'), b: await startHost('b') };
+    for (const host of ['a', 'b', 'a'] as const) {
+      await expect.poll(() => listMarkers(client)).toEqual(['web/a', 'web/b']);
+      await agents[host].stop({ kind: 'restart' });
+      agents[host] = await startHost(host);
+    }
+    await start(onHost('once'), { hostname: 'once', isTransient: true });
+    await expect.poll(() => listMarkers(client)).toEqual(['web/a', 'web/b']);
+  });
+
+  it.each([
+    ['a renamed host', 'h2', 'web', [expect.stringContaining('drains and weight overrides')]],
+    ['a new instance on the same host', 'h1', 'web', []],
+    ['another service', 'h2', 'db', []],
+  ])('is taken over by %s', async (_, hostname, name, expected) => {
+    await (await start(onHost('old'))).stop({ kind: 'restart' });
+    expect(warnings(await start(onHost('new', name), { hostname }))).toEqual(expected);
+    expect(await listMarkers(client)).toEqual([`${name}/new`]);
+  });
+
+  it("is marked by an agent that may not delete the other team's marker", async () => {
+    const { root, connection } = await startScopedStore();
+    await start(onHost('a', 'db'), { hostname: 'a' }, { ...connection, user: 'root' });
+    expect(warnings(await start(onHost('b'), { hostname: 'b' }, connection))).toEqual([]);
+    expect(await listMarkers(root)).toEqual(['db/a', 'web/b']);
+  });
+});
+
 describe('overrides', () => {
   const many = Array.from({ length: OVERRIDE_RANGES_MAX + 1 }, (_, at) => at + 1_000);
 

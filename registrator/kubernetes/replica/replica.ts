@@ -1,14 +1,15 @@
 /**
  * One of the agents of a Kubernetes cluster. The instances' leases belong to the cluster: every replica renews them,
  * even one that cannot reach the API server, and each leader continues them. A failover therefore rewrites no instance.
- * A replica stands for election if its copy of Kubernetes is current. If none is, the last leader resumes, because only
- * its copy cannot be older than the registered instances.
+ * A replica stands for election if its copy of Kubernetes is current. If none is, the last leader resumes, or else a
+ * replica whose copy is not older than the registered instances.
  */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
+import { ignoreDenial } from '../../../client/denial.ts';
 import { campaign, type Leadership } from '../../../client/recipes/election.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { Logger } from '../../../lib/host/log.ts';
@@ -17,11 +18,12 @@ import { formatKubernetesElection } from '../../../model/fleet/kubernetes-record
 import { formatNodePrefix } from '../../../model/fleet/node-record.ts';
 import { EtcdRegistry } from '../../write/etcd-registry.ts';
 import type { Reconciler } from '../../write/reconcile.ts';
-import { ignoreDenial, refusalText } from '../../write/refusal.ts';
+import { refusalText } from '../../write/refusal.ts';
 import type { Writer, WriteStatus, WriteTarget } from '../../write/writer.ts';
 import type { KubernetesSource } from '../source.ts';
+import { Coverage } from './coverage.ts';
 import { type FencedClient, fenceClient } from './fence.ts';
-import { findNameConflict, publishRecord, readSharedState, type SharedState } from './shared-state.ts';
+import { findNameConflict, publishRecord, readLastWrite, readSharedState, type SharedState } from './shared-state.ts';
 
 /** How long changes go unregistered after the leader has died. */
 const ELECTION_TTL_SECONDS = 5;
@@ -32,6 +34,8 @@ const RENEWALS_PER_TTL = 5;
  * then, and the leader stays to apply overrides.
  */
 const YIELD_AFTER_MS = 7_000;
+/** Other stale replicas give the last leader this many polls to resume, because its copy is the newest. */
+const VACANT_POLLS = 3;
 
 export interface ReplicaParts {
   readonly client: Client;
@@ -68,7 +72,9 @@ export class Replica implements Writer {
   #term: Term | undefined;
   #shared: SharedState | undefined;
   readonly #troubles = { poll: '', election: '' };
+  readonly #coverage = new Coverage();
   #isLastLeader = false;
+  #vacantPolls = 0;
   #currentAtMs = 0;
   #renewAtMs = 0;
 
@@ -123,6 +129,7 @@ export class Replica implements Writer {
   async #poll(): Promise<void> {
     const term = this.#term;
     const { record, candidates } = await this.#readShared(this.#stopping.signal);
+    this.#vacantPolls = candidates.some(({ replica }) => replica !== this.#name) ? 0 : this.#vacantPolls + 1;
     const conflict = this.#findConflict();
     if (conflict !== undefined) return this.#setTrouble('poll', conflict);
     await this.#renew(record?.leases ?? []);
@@ -159,9 +166,13 @@ export class Replica implements Writer {
       const hasRival = this.#shared.candidates.some(({ replica }) => replica !== this.#name);
       if (this.isLeader) {
         if (hasRival && performance.now() - this.#currentAtMs > YIELD_AFTER_MS) this.#candidacy?.end.abort();
-      } else if (this.#isLastLeader && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#stand(true);
+      } else if (this.#mayResume && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#stand(true);
       else this.#candidacy?.end.abort();
     }
+  }
+
+  get #mayResume(): boolean {
+    return this.#isLastLeader || (this.#coverage.isComplete && this.#vacantPolls >= VACANT_POLLS);
   }
 
   #stand(isResuming: boolean): void {
@@ -193,7 +204,7 @@ export class Replica implements Writer {
     // The previous leader may have seen more than this replica, whose copy would then bring back deleted pods.
     if (!isResuming) await Promise.race([source.resync(), aborted(end.signal)]);
     const { record } = await this.#readShared(end.signal);
-    if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#isLastLeader)) return;
+    if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#mayResume)) return;
     const client = fenceClient(this.#parts.client, leadership, () => end.abort());
     // Precedes any other write, so that the previous leader cannot resume and undo it.
     if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, this.#callOptions(end.signal));
@@ -231,7 +242,9 @@ export class Replica implements Writer {
   }
 
   async #readShared(signal: AbortSignal): Promise<SharedState> {
-    this.#shared = await readSharedState(this.#parts.client, this.#parts.cluster, this.#callOptions(signal));
+    const { client, cluster, source } = this.#parts;
+    this.#coverage.note(await readLastWrite(client, cluster, this.#callOptions(signal)), source.freshness, Date.now());
+    this.#shared = await readSharedState(client, cluster, this.#callOptions(signal));
     const { record } = this.#shared;
     if (record !== undefined && !this.isLeader) this.#isLastLeader = record.leader === this.#name;
     return this.#shared;

@@ -1,16 +1,19 @@
 /** Reads and writes the keys that the replicas of one cluster share. */
 import type { CallOptions } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
+import { ignoreDenial } from '../../../client/denial.ts';
 import { prefixRange, valueBytes } from '../../../client/key.ts';
 import { textOf } from '../../../client/text/entry.ts';
 import { get, pairAt, put } from '../../../client/txn.ts';
 import {
   formatKubernetesElection,
   formatKubernetesKey,
+  formatKubernetesWriter,
   type KubernetesRecord,
   readKubernetesRecord,
   writeKubernetesRecord,
 } from '../../../model/fleet/kubernetes-record.ts';
+import { formatWriterPrefix, readWriterRecord } from '../../../model/services/hold-marker.ts';
 import type { FencedClient } from './fence.ts';
 
 export interface SharedState {
@@ -27,6 +30,18 @@ export async function readSharedState(client: Client, cluster: string, options: 
     .toSorted((a, b) => a.create_revision - b.create_revision)
     .map(({ key, value }) => ({ key, replica: textOf(value) }));
   return { record: stored && readKubernetesRecord(textOf(stored.value)), candidates };
+}
+
+/** When a leader last changed the instances, by its own clock. 0 if none has; undefined without permission. */
+export async function readLastWrite(
+  client: Client,
+  cluster: string,
+  options: CallOptions,
+): Promise<number | undefined> {
+  const records = await client
+    .getPrefix(formatWriterPrefix(formatKubernetesWriter(cluster)), options)
+    .catch(ignoreDenial);
+  return records?.kvs.reduce((ms, { value }) => Math.max(ms, readWriterRecord(textOf(value))?.writtenMs ?? 0), 0);
 }
 
 export async function publishRecord(

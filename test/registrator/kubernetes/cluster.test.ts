@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ControlPlane } from '../../../bench/kubernetes/control-plane.ts';
 import { startTraffic } from '../../../bench/outages/traffic.ts';
-import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
+import { MARKERS_PREFIX, WRITERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { runRegistrator } from '../../../registrator/cli.ts';
 import { followPage, waitFor } from '../../docs/pages.ts';
 import { Actor } from '../../e2e/road/stage.ts';
@@ -233,10 +233,16 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     );
     const second = await site.startAgent();
     line.silent = true;
-    await site.addPod('pay', 2);
+    await site.kubectl('annotate', 'service', 'pay', 'roster.weight=0');
     await expect.poll(() => first.get('/health'), { interval: 250 }).toContain('kubernetes is stale');
     expect(await first.get('/metrics')).toContain('roster_reader_stale{reader="kubernetes"} 1');
-    await site.lists('pay', up(1, 2));
+    await expect.poll(() => site.instances('pay')).toMatchObject([{ weight: 0 }]);
+    // A change that affects no hold marker must also show in the writer record, by which replicas judge their copy.
+    const readWriter = async () => (await site.client.getPrefix(WRITERS_PREFIX)).kvs.map((kv) => kv.mod_revision);
+    await site.kubectl('annotate', 'service', 'pay', 'roster.tags=blue');
+    await expect.poll(() => site.instances('pay')).toMatchObject([{ tags: ['blue'] }]);
+    const [tagged] = (await site.client.getPrefix('/catalog/pay/')).kvs;
+    await expect.poll(async () => Math.max(...(await readWriter()))).toBeGreaterThan(tagged!.mod_revision);
     await expect
       .poll(async () => (await site.ctl('node', 'list')).stdout, { interval: 500 })
       .toContain('kubernetes stale');
@@ -267,6 +273,27 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await site.ctl('service', 'drain', 'feed', '--node', 'n1')).toMatchObject({ code: 0 });
     await site.lists('feed', ['10.244.0.1:8080 draining']);
     expect(await agent.get('/health')).toContain('kubernetes is stale');
+  });
+
+  it('fails over and corrects a restore during an API server outage', { timeout: LONG_MS }, async () => {
+    await deploy('chat', 1, 2);
+    const api = await slowLine(`127.0.0.1:${site.plane.port}`);
+    onTestFinished(() => api.close());
+    const kubeconfig = `--kubeconfig=${site.plane.writeKubeconfig({ token: site.token }, api.endpoint)}`;
+    const first = await site.startAgent(kubeconfig);
+    await site.lists('chat', up(1, 2));
+    const restore = await site.backUp();
+    await site.removePod('chat-2');
+    await site.lists('chat', up(1));
+    const second = await site.startAgent(kubeconfig);
+    await site.outlastTtl();
+    await api.close();
+    await first.actor.end('SIGKILL');
+    await second.leads();
+    await restore();
+    await site.lists('chat', up(1));
+    expect(await site.ctl('service', 'drain', 'chat', '--node', 'n1')).toMatchObject({ code: 0 });
+    expect(await second.get('/health')).toContain('kubernetes is stale');
   });
 
   it('keeps clusters and hosts apart, even with the same name (consul-k8s#579, #860, #3291)', {

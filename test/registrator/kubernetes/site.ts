@@ -176,6 +176,18 @@ export class Site {
     return lists.flatMap(({ kvs }) => kvs.map((kv) => `${kv.key}@${kv.mod_revision}`));
   }
 
+  /** Resolves with a function that restores the store to this moment. */
+  async backUp(): Promise<() => Promise<void>> {
+    const file = join(this.directory, 'snapshot');
+    expect(await this.ctl('snapshot', 'save', file)).toMatchObject({ code: 0 });
+    return async () => {
+      await this.store.kill();
+      rmSync(this.store.dataDir, { recursive: true });
+      expect(await startRosterCommand(['snapshot', 'restore', file, '--data-dir', this.store.dataDir]).gone).toBe(0);
+      await this.store.start();
+    };
+  }
+
   /** Resolves when any lease that is no longer renewed has expired. */
   async outlastTtl(): Promise<void> {
     const { ID } = await this.client.leaseGrant(TTL_SECONDS + 1);
