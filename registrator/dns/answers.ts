@@ -18,7 +18,10 @@ export type ZoneResolver = (hostname: string, type?: string) => Buffer[] | undef
  * A CNAME cannot stand next to other records, so as in Consul, it is used only if no endpoint has an IP address. Its
  * target's address follows, because stub resolvers do not ask again.
  */
-export function answerService(endpoints: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
+export function answerService(all: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
+  // Address records carry no weight, so a client that uses all of them would send each the same traffic.
+  const weighted = type === 'A' || type === 'AAAA' ? all.filter(({ isWeightless }) => !isWeightless) : all;
+  const endpoints = weighted.length > 0 ? weighted : all;
   const glueOf = ({ target, isHostname, address }: Endpoint, only?: string): Buffer[] =>
     (isHostname ? resolve(target, only) : undefined) ??
     (address && (!only || only === address.type) ? [address.glue] : []);

@@ -61,6 +61,8 @@ export interface Endpoint {
   readonly txt: Buffer;
   readonly priority: number;
   readonly weight: number;
+  /** Its weight is 0 even without a warning. */
+  readonly isWeightless: boolean;
   /** Identifies the endpoint on every agent. */
   readonly hash: number;
 }
@@ -102,14 +104,18 @@ export class RecordCache {
       txt: encodeRecord({ type: 'TXT', data: texts(instance) }),
       priority,
       weight,
+      isWeightless: passingWeightOf(instance) === 0,
       hash: crc32(Buffer.from(`${id} ${target}`)),
     };
   }
 }
 
+const passingWeightOf = ({ consul, attrs, weight }: Instance): number =>
+  consul?.isUnresolved ? readWeightAttribute(attrs) : weight;
+
 function weightOf(instance: Instance): number {
-  const { consul, attrs, weight } = instance;
-  const passing = consul?.isUnresolved ? readWeightAttribute(attrs) : weight;
+  const { consul } = instance;
+  const passing = passingWeightOf(instance);
   // A warning must not send traffic to an instance whose weight an operator has set to 0.
   return consul && passing > 0 && consulStatusOf(instance) === 'warning' ? consul.warningWeight : passing;
 }

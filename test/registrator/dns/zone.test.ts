@@ -95,6 +95,16 @@ it('uses the warning weight, unless the weight is 0', async () => {
   expect(ask('web.service.consul', 'SRV')).toEqual(['0 0a000007.addr.consul:81', '2 0a000007.addr.consul:80']);
 });
 
+it('omits addresses with weight 0, unless there are no others', async () => {
+  const { ask } = await openZone(
+    json('web', 'a', {}),
+    json('web', 'b', { ip: '10.0.0.8', weight: 0, tags: ['next'] }),
+    json('web', 'c', { ip: '10.0.0.9', consul: { id: 'c', warningWeight: 0, checks: [check('warning')] } }),
+  );
+  expect(ask('web.service.consul')).toEqual(['10.0.0.7', '10.0.0.9']);
+  expect(ask('next.web.service.consul')).toEqual(['10.0.0.8']);
+});
+
 it('takes no SRV priority from Consul metadata', async () => {
   const { respond } = await openZone(json('web', 'a', { attrs: { priority: '5' }, consul: { id: 'a' } }));
   expect(respond('web.service.consul', 'SRV').answers).toMatchObject([{ data: { priority: 1 } }]);
