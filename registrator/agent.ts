@@ -230,6 +230,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
         scansAll: options.scansAll,
         inheritedLeases: target.inheritedLeases,
         adoptsLeases: isReplica,
+        isUserVerified: isReplica,
       },
       {
         registry: target.registry,
@@ -244,6 +245,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
           writer: options.markerWriter ?? options.hostname,
           isTransient: options.isTransient,
           isReplica,
+          readDigest: target.readDigest,
         },
       },
     );

@@ -10,10 +10,10 @@ import {
 } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { CallOptions } from '../api.ts';
+import { commitInBatches, readInBatches, type TxnClient } from '../batches.ts';
 import { ignoreDenial } from '../denial.ts';
 import { textOf } from '../text/entry.ts';
 import { del } from '../txn.ts';
-import { commitInBatches, readInBatches, type TxnClient } from './batches.ts';
 
 export interface Eviction {
   /** `<name>/<id>` of the instance. */

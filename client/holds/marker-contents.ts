@@ -10,6 +10,8 @@ import type { Instance } from '../../model/services/instance.ts';
 
 /** Must not be modified after it has been published. */
 export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol' | 'attrs'> {
+  /** Its node, if that is not the writer's. */
+  readonly remoteNode?: string | undefined;
   /** The leases of its keys, by layout prefix. */
   readonly leases: ReadonlyMap<string, bigint>;
 }
@@ -17,7 +19,7 @@ export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol
 /** By `<name>/<id>`. */
 export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
 
-interface Marker extends Pick<MarkedInstance, 'leases'>, Pick<MarkerContent, 'fixedMs'> {
+interface Marker extends Pick<MarkedInstance, 'leases'>, Pick<MarkerContent, 'fixedMs' | 'node'> {
   /** `<name>/<id>` of the instance. */
   readonly name: string;
 }
@@ -73,6 +75,7 @@ export class MarkerContents {
         name,
         leases: instance.leases,
         fixedMs: readHoldAttribute(instance.attrs),
+        node: instance.remoteNode,
       });
       touch(instance)?.add(name);
     }
@@ -87,13 +90,20 @@ export class MarkerContents {
 }
 
 function isSameInstance(a: MarkedInstance, b: MarkedInstance | undefined): boolean {
-  return a.ip === b?.ip && a.port === b.port && a.protocol === b.protocol && a.attrs === b.attrs && hasSameLeases(a, b);
+  return (
+    a.ip === b?.ip &&
+    a.port === b.port &&
+    a.protocol === b.protocol &&
+    a.attrs === b.attrs &&
+    a.remoteNode === b.remoteNode &&
+    hasSameLeases(a, b)
+  );
 }
 
 function isSameContent(stored: Content | undefined, wanted: Content): boolean {
   if (stored === wanted) return true;
   if (typeof stored !== 'object' || typeof wanted !== 'object') return false;
-  return stored.fixedMs === wanted.fixedMs && hasSameLeases(stored, wanted);
+  return stored.fixedMs === wanted.fixedMs && stored.node === wanted.node && hasSameLeases(stored, wanted);
 }
 
 /** Runs for every instance after each change, which is too often for a generic deep comparison. */

@@ -16,12 +16,12 @@ import {
   writeWriterRecord,
 } from '../../model/services/hold-marker.ts';
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
+import { commitInBatches, readInBatches } from '../batches.ts';
 import { valueBytes } from '../key.ts';
 import { hasCode } from '../presence/lease-writer.ts';
 import { textOf } from '../text/entry.ts';
 import { del, hasLease, put } from '../txn.ts';
 import { evictMarkers, ignoreRejection, listEvictions, serviceOf } from './address-claims.ts';
-import { commitInBatches, readInBatches } from './batches.ts';
 import { type Content, type MarkedInstances, MarkerContents } from './marker-contents.ts';
 
 export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
@@ -60,6 +60,7 @@ export class MarkerWriter {
   #inherited: Map<string, bigint> | undefined;
   #sinceMs = Date.now();
   #writtenMs = 0;
+  #digest: string | undefined;
 
   /** `writer` stays the same across restarts, and is unique among the running writers. */
   constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}) {
@@ -73,9 +74,10 @@ export class MarkerWriter {
     return this.#lease && this.#recordRevision > 0 ? formatSentinelKey(this.#lease.id) : undefined;
   }
 
-  /** Makes the next {@link publish} rewrite the writer record, even if no marker has changed. */
-  touch(): void {
-    this.#isRecordDue = true;
+  /** The next {@link publish} puts it into the writer record, even if no marker has changed. */
+  setDigest(digest: string | undefined): void {
+    this.#isRecordDue ||= digest !== this.#digest;
+    this.#digest = digest;
   }
 
   /** Must succeed before an instance is removed. Only deletes, which a full store still allows. */
@@ -203,10 +205,7 @@ export class MarkerWriter {
     const written = changed.map(([key, content]): [string, Written] => {
       if (typeof content === 'string') return [key, { content, text: content }];
       const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
-      return [
-        key,
-        { content, text: writeMarker({ leases, fixedMs: content.fixedMs, writer: this.#writer, writtenMs }) },
-      ];
+      return [key, { content, text: writeMarker({ ...content, leases, writer: this.#writer, writtenMs }) }];
     });
     this.#writtenMs = writtenMs;
     this.#isRecordDue = true;
@@ -221,7 +220,11 @@ export class MarkerWriter {
           ...(this.#recordRevision === 0 ? [putSentinel(id)] : []),
           ...vacated.map((key) => this.#ifOwn(key, del(key))),
           ...written.map(([key, { text }]) => put(key, valueBytes(text), id)),
-          put(recordKey, valueBytes(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs })), id),
+          put(
+            recordKey,
+            valueBytes(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs, digest: this.#digest })),
+            id,
+          ),
         ],
         options,
       );

@@ -2,11 +2,10 @@
 import { RosterError } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../api.ts';
+import { splitIntoBatches } from '../batches.ts';
 import { del, get, pairAt, put, unchanged } from '../txn.ts';
 
-/** Limits on one transaction, well within etcd's defaults of 128 operations and 1.5 MiB. */
 const BATCH_KEYS_MAX = 64;
-const BATCH_BYTES_MAX = 512 * 1024;
 /** How many past leases are remembered. A key on one of them does not belong to another writer. */
 const OWN_LEASES_MAX = 16;
 
@@ -58,7 +57,8 @@ export class LeaseWriter {
     for (const key of this.#claimed) if (!wanted.has(key)) this.#claimed.delete(key);
     const result: Reconciled = { revision: undefined, hasWritten: false, conflict: undefined };
     try {
-      for (const batch of splitIntoBatches([...wanted, ...dropped.map((key) => [key, undefined] as const)])) {
+      const pairs = [...wanted, ...dropped.map((key) => [key, undefined] as const)];
+      for (const batch of splitIntoBatches(pairs, BATCH_KEYS_MAX, ([, value]) => value?.length ?? 0)) {
         let outcome: Reconciled | undefined;
         while (outcome === undefined) outcome = await this.#reconcileBatch(batch, lease.id, signal);
         for (const [key] of batch) if (wanted.has(key)) this.#claimed.add(key);
@@ -136,20 +136,4 @@ export class LeaseWriter {
 
 export function hasCode(error: unknown, code: RosterError['code']): boolean {
   return error instanceof RosterError && error.code === code;
-}
-
-function* splitIntoBatches(pairs: Batch): Generator<Batch> {
-  let batch: Batch = [];
-  let bytes = 0;
-  for (const pair of pairs) {
-    const size = pair[1]?.length ?? 0;
-    if (batch.length === BATCH_KEYS_MAX || (batch.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(pair);
-    bytes += size;
-  }
-  if (batch.length > 0) yield batch;
 }

@@ -17,6 +17,7 @@ import {
   type NodeRecord,
   type NodeRole,
   type ReportedStaleness,
+  readNodeKey,
   writeNodeRecord,
 } from '../../model/fleet/node-record.ts';
 import { sha256 } from '../../model/sha256.ts';
@@ -25,7 +26,7 @@ import type { Client } from '../client.ts';
 import { RETRY_MAX_MS } from '../mirror/mirror.ts';
 import type { Readers } from '../mirror/report.ts';
 import { textOf } from '../text/entry.ts';
-import { get, hasLease, pairAt, put } from '../txn.ts';
+import { absent, del, get, hasLease, pairAt, put } from '../txn.ts';
 import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
 import { hasCode, type WantedPairs } from './lease-writer.ts';
 
@@ -102,6 +103,18 @@ export class NodeReporter extends KeptKeys {
   /** Writes a change without waiting for the next poll. */
   refresh(): void {
     if (this.#timers?.length) this.#poll();
+  }
+
+  /** For interchangeable processes: removes the records of those with the same name that are no longer alive. */
+  async forgetUnreachableNamesakes(options: CallOptions): Promise<void> {
+    const prefix = formatNodeKey({ node: this.#options.node, process: this.#name, isLiveness: false });
+    const { kvs } = await this.#client.getPrefix(prefix, options);
+    for (const pair of kvs) {
+      const place = readNodeKey(pair.key);
+      const liveness = place && formatNodeKey({ ...place, isLiveness: true });
+      if (liveness === undefined || kvs.some(({ key }) => key === liveness)) continue;
+      await this.#client.txn({ compare: [absent(liveness)], success: [del(pair)] }, options);
+    }
   }
 
   /** Removes both keys. With `isRestart`, they stay, and the node becomes unreachable unless a successor starts in time. */

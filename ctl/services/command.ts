@@ -79,7 +79,7 @@ export function addServiceCommand(program: Command, context: Context): void {
 function addChangeCommands(service: Command, context: Context): void {
   const add = (usage: string, description: string, help: string): Command =>
     addSubcommand(service, usage, description, `${UNCONFIRMED_HELP}${help}`)
-      .option('--node <node>', 'select the instances on this node')
+      .option('--node <node>', 'select the instances of this node or Kubernetes cluster')
       .option('--all', 'select all instances');
   const run = (change: Change) => async (name: string, ids: string[], flags: Flags) => {
     isJson(context);

@@ -1,4 +1,5 @@
 /** node list, drain, resume and forget. */
+
 import { absent, del, unchanged } from '../../client/txn.ts';
 import { groupBy } from '../../model/fleet/group.ts';
 import { formatNodeKey } from '../../model/fleet/node-record.ts';
@@ -10,6 +11,7 @@ import { readRecords } from '../keys/read-records.ts';
 import { type Column, printColumns, printText } from '../output/columns.ts';
 import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
 import { type PrefixFlags, readFleet, rootsOf, type View } from './read-fleet.ts';
+import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachable } from './unreachable.ts';
 import { count, isJson, listNames, notFound, quote } from './wording.ts';
 
@@ -94,7 +96,13 @@ async function readInstances(context: Context, name: string, { prefix }: PrefixF
     required: ['instances', 'overrides'],
     optional: ['failures', 'markers', 'nodes'],
   });
-  return { view, instances: view.services.flatMap((service) => service.instances.filter(({ node }) => node === name)) };
+  return {
+    view,
+    instances: selectOnNode(
+      view.services.flatMap(({ instances }) => instances),
+      name,
+    ),
+  };
 }
 
 function printNothing(context: Context, name: string, verb: string): void {

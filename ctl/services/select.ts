@@ -3,7 +3,7 @@ import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../model/fleet/service-status.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { findService, type PrefixFlags, readFleet } from './read-fleet.ts';
-import { checkNames, notFound, quote } from './wording.ts';
+import { checkNames, listNames, notFound, quote } from './wording.ts';
 
 export interface SelectFlags extends PrefixFlags {
   readonly node?: string;
@@ -29,11 +29,23 @@ export async function selectInstances(
   });
   const service = await findService(context, view, name, flags);
   if (ids.length > 0) return { service, targets: [...new Set(ids)].map((id) => findInstance(service, id)) };
-  const selected = service.instances.filter((instance) => node === undefined || instance.node === node);
+  const selected = node === undefined ? service.instances : selectOnNode(service.instances, node);
   if (selected.length > 0) return { service, targets: selected };
   if (node === undefined) throw new CommandError(`service ${quote(name)} has no instances`);
   const nodes = service.instances.flatMap((instance) => instance.node ?? []);
   throw notFound(`service ${quote(name)} has no instance on node ${quote(node)}`, node, nodes, `service get ${name}`);
+}
+
+/** `name` is a node, a Kubernetes cluster, or `<cluster>/<node>`. */
+export function selectOnNode(instances: readonly InstanceStatus[], name: string): InstanceStatus[] {
+  const selected = instances.filter(
+    ({ node, cluster }) => node === name || (cluster !== undefined && [cluster, `${cluster}/${node}`].includes(name)),
+  );
+  const qualified = new Set(
+    selected.flatMap(({ node, cluster }) => (cluster && node === name ? `${cluster}/${node}` : [])),
+  );
+  if (qualified.size < 2) return selected;
+  throw new CommandError(`several clusters have a node ${quote(name)}; specify one of ${listNames([...qualified])}`);
 }
 
 export function findInstance({ name, instances }: ServiceStatus, id: string): InstanceStatus {

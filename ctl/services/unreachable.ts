@@ -35,6 +35,6 @@ export function describeUnreachable({ processes, hadInstances }: NodeStatus, sec
   const vanished = processes.filter(({ state }) => state === 'unreachable');
   const subject = vanished.length === processes.length ? '' : `${vanished.length} of ${processes.length} processes `;
   const time = seconds > 0 ? ` for at least ${formatAge(seconds)}` : '';
-  const had = vanished.some(({ role }) => role === 'agent') ? ` (had ${count(hadInstances, 'instance')})` : '';
+  const had = hadInstances > 0 ? ` (had ${count(hadInstances, 'instance')})` : '';
   return `${subject}unreachable${time}${had}`;
 }

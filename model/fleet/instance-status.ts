@@ -41,6 +41,8 @@ export interface InstanceHold {
 
 export interface InstanceStatus extends InstanceName {
   readonly node: string | undefined;
+  /** The Kubernetes cluster of its node. */
+  readonly cluster?: string | undefined;
   /** `ip:port`; undefined if no record has it. */
   readonly address: string | undefined;
   /** Additional addresses by tag. */
@@ -87,10 +89,12 @@ export function buildInstanceStatus(
   if (state === undefined) return undefined;
   const { attrs = {}, addresses = {}, tags = [] } = instance ?? {};
   const isInUse = instance !== undefined && isUsable(instance);
+  const owner = readNodeFromId(id);
   const status = {
     name,
     id,
-    node: instance?.node ?? (failure?.agent || undefined) ?? readNodeFromId(id) ?? facts.writerNode,
+    node: instance?.node ?? facts.remoteNode ?? (failure?.agent || undefined) ?? owner ?? facts.writerNode,
+    cluster: facts.remoteNode !== undefined || attrs.cluster === owner ? owner : undefined,
     address: instance === undefined ? failure?.address || undefined : formatEndpoint(instance),
     addresses,
     zone: attrs.zone ?? failure?.zone,
@@ -123,6 +127,7 @@ interface Facts {
   override: Override;
   isMarked: boolean;
   writerNode?: string | undefined;
+  remoteNode?: string | undefined;
 }
 
 function collectFacts(parts: readonly InstancePart[]): Facts {
@@ -130,6 +135,7 @@ function collectFacts(parts: readonly InstancePart[]): Facts {
   for (const part of parts) {
     if (part.kind === 'marker') {
       facts.isMarked = true;
+      facts.remoteNode = part.remoteNode;
       facts.writerNode = readWriterNode(part.writer);
       continue;
     }

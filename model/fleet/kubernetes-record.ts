@@ -3,6 +3,7 @@
  * permissions of an ordinary agent cover them.
  */
 import { isString, objectOf } from '../json.ts';
+import { ADDRESSES_PREFIX } from '../services/hold-marker.ts';
 import { formatNodePrefix } from './node-record.ts';
 
 /** Enough for a million keys. */
@@ -23,6 +24,9 @@ export const formatKubernetesElection = (cluster: string): string => `${formatNo
 
 /** The name under which the leader writes hold markers. */
 export const formatKubernetesWriter = (cluster: string): string => `${cluster}/kubernetes`;
+
+/** Holds the name under which a cluster was last registered. Agents of every name may write it. */
+export const formatClusterNameKey = (uid: string): string => `${ADDRESSES_PREFIX}clusters/${encodeURIComponent(uid)}`;
 
 export function writeKubernetesRecord({ uid, leader, leases }: KubernetesRecord): string {
   return JSON.stringify({ uid, leader, leases: leases.map((id) => id.toString(16)) });

@@ -24,7 +24,7 @@ export type InstancePart = Stored & { readonly name: string; readonly id: string
     | { readonly kind: 'instance'; readonly record: InstanceRecord | InvalidRecord }
     | { readonly kind: 'override'; readonly record: Override | InvalidRecord }
     | { readonly kind: 'failure'; readonly record: FailureRecord }
-    | { readonly kind: 'marker'; readonly writer: string }
+    | { readonly kind: 'marker'; readonly writer: string; readonly remoteNode?: string | undefined }
   );
 
 /** A key about one node. */
@@ -63,7 +63,7 @@ export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAUL
     const marker = readMarker(value);
     // An instance under another prefix is never listed here, and must not look expired.
     if (marker instanceof InvalidRecord || !roots.some((each) => Object.hasOwn(marker.leases, each))) return undefined;
-    return { kind: 'marker', key, lease, name, id, writer: marker.writer };
+    return { kind: 'marker', key, lease, name, id, writer: marker.writer, remoteNode: marker.node };
   }
   return { kind: 'instance', key, lease, name, id, record: readInstance(key.slice(root.length), value) };
 }

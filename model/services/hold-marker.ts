@@ -29,6 +29,8 @@ export interface MarkerContent {
   readonly leases: Readonly<Record<string, string>>;
   /** Hold the instance this long without probes. 0: never hold it. */
   readonly fixedMs?: number | undefined;
+  /** Present if the instance is not on its writer's node. */
+  readonly node?: string | undefined;
 }
 
 /** Times are only compared with others of the same writer, so clocks need not be synchronized. */
@@ -45,37 +47,41 @@ export interface WriterRecord {
   /** When this run began to write; 0 once it has also taken over from all earlier runs. */
   readonly sinceMs: number;
   readonly writtenMs: number;
+  /** Identifies the state of the source that was written, if the writer has replicas. */
+  readonly digest?: string | undefined;
 }
 
 const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
 
 export const formatWriterPrefix = (writer: string): string => `${WRITERS_PREFIX}${encodeURIComponent(writer)}/`;
 
-export function writeMarker({ leases, fixedMs, writer, writtenMs }: HoldMarker): string {
-  return JSON.stringify({ leases, fixedMs, writer, writtenMs });
+export function writeMarker({ leases, fixedMs, node, writer, writtenMs }: HoldMarker): string {
+  return JSON.stringify({ leases, fixedMs, node, writer, writtenMs });
 }
 
 export function readMarker(text: string): HoldMarker | InvalidRecord {
   const fields = parseObject(text);
   if (fields instanceof InvalidRecord) return fields;
-  const { leases, fixedMs, writer, writtenMs } = fields;
+  const { leases, fixedMs, node, writer, writtenMs } = fields;
   if (!isRecordOf(leases, isString)) return rejectField('leases', 'an object with string values');
   if (fixedMs !== undefined && !isCount(fixedMs)) return rejectField('fixedMs', 'a non-negative integer');
   if (!isWriter(writer)) return rejectField('writer', 'a string');
   if (!isCount(writtenMs)) return rejectField('writtenMs', 'a non-negative integer');
-  return { leases: leases as HoldMarker['leases'], fixedMs, writer, writtenMs };
+  return { leases: leases as HoldMarker['leases'], fixedMs, writer, writtenMs, ...(isString(node) && { node }) };
 }
 
 /** A lone surrogate cannot be encoded in a key. */
 export const isWriter = (value: unknown): value is string => isString(value) && !/\p{Surrogate}/u.test(value);
 
-export function writeWriterRecord({ sinceMs, writtenMs }: WriterRecord): string {
-  return JSON.stringify({ sinceMs, writtenMs });
+export function writeWriterRecord({ sinceMs, writtenMs, digest }: WriterRecord): string {
+  return JSON.stringify({ sinceMs, writtenMs, digest });
 }
 
 export function readWriterRecord(text: string): WriterRecord | undefined {
-  const { sinceMs, writtenMs } = objectOf(text);
-  return isCount(sinceMs) && isCount(writtenMs) ? { sinceMs, writtenMs } : undefined;
+  const { sinceMs, writtenMs, digest } = objectOf(text);
+  return isCount(sinceMs) && isCount(writtenMs)
+    ? { sinceMs, writtenMs, ...(isString(digest) && { digest }) }
+    : undefined;
 }
 
 /** Whether a store with this record has seen the marker or its successor, so that its absence means deletion. */

@@ -295,7 +295,10 @@ async function follow(
       markers,
       reporter,
       log,
-      replicate: kubernetes && markers && ((create) => kubernetes.join(markers, create)),
+      replicate:
+        kubernetes &&
+        markers &&
+        ((createReconciler) => kubernetes.join({ client: markers, createReconciler, reporter })),
     },
   );
   const overrides = client && new OverrideWatch(client, agent, log);

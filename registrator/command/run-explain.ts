@@ -1,5 +1,7 @@
 /** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
+import { RosterError } from '../../core/errors.ts';
+import { withEtcdctlVariables } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
 import { silentLogger } from '../../lib/host/log.ts';
@@ -13,10 +15,12 @@ import { guardedResolver } from '../health/forbidden.ts';
 import { Heartbeats } from '../health/heartbeats.ts';
 import { explainContainer } from '../operate/explain.ts';
 import { liveStates } from '../operate/live.ts';
+import { refusalText } from '../write/refusal.ts';
 import { type CliContext, UsageError } from './context.ts';
 import { openKubernetes } from './kubernetes-flags.ts';
 import { type AgentFlags, agentOptions } from './run-agent.ts';
 import { untilSignal } from './stop-signals.ts';
+import { openStore, storeSettings } from './store-flags.ts';
 
 /** Resolves with 0 if the agent registers the container or Service, and with 1 if it does not. */
 export function runExplain(id: string, flags: AgentFlags, env: Environment, context: CliContext): Promise<number> {
@@ -31,16 +35,19 @@ async function explainKubernetes(
   context: CliContext,
   signal: AbortSignal,
 ): Promise<number> {
-  const cluster = await openKubernetes(flags, agentOptions(flags, env, context), env, silentLogger);
+  const options = agentOptions(flags, env, context);
+  const cluster = await openKubernetes(flags, options, env, silentLogger);
+  const client = withEtcdctlVariables(flags, env).endpoints && openStore(storeSettings(flags, env, silentLogger));
   try {
-    const { text, isRegistered } = await cluster.explain(
-      service,
-      flags.listen && (await liveStates(flags.listen)),
-      signal,
-    );
+    const live = flags.listen && (await liveStates(flags.listen));
+    const store = client && { client, layouts: options.layouts ?? [] };
+    const { text, isRegistered } = await cluster.explain(service, { live, store }, signal);
     print(text, context);
     return isRegistered ? 0 : 1;
+  } catch (error) {
+    throw error instanceof RosterError ? new UsageError(`cannot read the store: ${refusalText(error)}`) : error;
   } finally {
+    client?.close();
     cluster.close();
   }
 }

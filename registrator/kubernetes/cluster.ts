@@ -1,12 +1,10 @@
 /** The entry point of this directory, which is loaded only with `--kubernetes`. */
-import type { Client } from '../../client/client.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import type { LiveStates } from '../operate/live.ts';
 import { ApiClient } from './api/client.ts';
 import { Credentials } from './api/credentials.ts';
 import type { AccessOptions } from './api/kubeconfig.ts';
-import { explainService } from './explain.ts';
+import { type Evidence, explainService } from './explain.ts';
 import type { InstanceOptions } from './instances.ts';
 import { Replica, type ReplicaParts } from './replica/replica.ts';
 import { KubernetesSource } from './source.ts';
@@ -42,13 +40,13 @@ export class KubernetesCluster implements KubernetesStatus {
   }
 
   /** The agent closes the replica and the source. */
-  join(client: Client, createReconciler: ReplicaParts['createReconciler']): Replica {
-    this.#replica = new Replica({ ...this.#options, client, createReconciler, source: this.source, log: this.#log });
+  join(parts: Pick<ReplicaParts, 'client' | 'createReconciler' | 'reporter'>): Replica {
+    this.#replica = new Replica({ ...this.#options, ...parts, source: this.source, log: this.#log });
     return this.#replica;
   }
 
-  explain(service: string, live: LiveStates | undefined, signal: AbortSignal): ReturnType<typeof explainService> {
-    return explainService(this.#api, service, { ...this.#options, live }, signal);
+  explain(service: string, evidence: Evidence, signal: AbortSignal): ReturnType<typeof explainService> {
+    return explainService(this.#api, service, { ...this.#options, ...evidence }, signal);
   }
 
   close(): void {

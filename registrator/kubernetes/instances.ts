@@ -10,6 +10,9 @@ import type { KubePort, KubeService } from './api/resources.ts';
 import { findTargets, type ServiceObjects } from './targets.ts';
 
 export const REGISTER = 'roster.register';
+/** Limits on one port's names, tags and attributes, which every endpoint repeats. */
+const NAMES_MAX = 16;
+const METADATA_BYTES_MAX = 4_096;
 
 export const isContainerSetting = (key: string): boolean => /^(?:id|addresses|check_.*)$/.test(key);
 
@@ -111,6 +114,10 @@ function listInstances(
     extraTags,
     data: { metadata: { namespace, name: serviceName, labels } },
   });
+  if (names.length > NAMES_MAX) throw new SettingError(`it has more than ${NAMES_MAX} names`);
+  if (Buffer.byteLength(JSON.stringify([names, tags, attrs])) > METADATA_BYTES_MAX) {
+    throw new SettingError(`its names, tags and attributes exceed ${METADATA_BYTES_MAX} bytes`);
+  }
   const targets = findTargets(objects, servicePort, mode);
   if (typeof targets === 'string') return targets;
   const origin = `kubernetes:${cluster}/${namespace}/${serviceName}`;

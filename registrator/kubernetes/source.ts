@@ -20,6 +20,7 @@ import {
   SERVICES,
   SLICES,
 } from './api/resources.ts';
+import { InstanceDigest } from './digest.ts';
 import { ApiFreshness } from './freshness.ts';
 import { describeService, type InstanceOptions, isInvalid, REGISTER, type ServiceOutcome } from './instances.ts';
 import type { ServiceObjects } from './targets.ts';
@@ -40,6 +41,7 @@ export class KubernetesSource implements Source {
   readonly #reported = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
   readonly #changed = new Set<string>();
+  readonly #digest = new InstanceDigest();
   #flushing: NodeJS.Immediate | undefined;
   #sink: Sink | undefined;
   #onListed: (() => void) | undefined;
@@ -69,6 +71,11 @@ export class KubernetesSource implements Source {
   /** Identifies the cluster, once its API server has responded. */
   get uid(): string | undefined {
     return this.#uid;
+  }
+
+  /** Equal on replicas that have reported the same instances. */
+  get digest(): string | undefined {
+    return this.#isReady ? this.#digest.value : undefined;
   }
 
   get freshness(): Freshness {
@@ -166,7 +173,20 @@ export class KubernetesSource implements Source {
       .map((instance) => continueInstance(before.get(fullName(instance)), instance));
     if (instances.length > 0) this.#reported.set(key, instances);
     else if (!this.#reported.delete(key)) return;
+    this.#warnOfRename(key, [...before.values()], instances);
+    this.#digest.set(key, instances);
     this.#sink?.set(`kubernetes:${key}`, instances);
+  }
+
+  #warnOfRename(service: string, before: readonly Service[], after: readonly Service[]): void {
+    const names = new Set(after.map(({ name }) => name));
+    const ids = new Set(after.map(({ id }) => id));
+    const left = before.find(({ name, id }) => ids.has(id) && !names.has(name));
+    if (left === undefined) return;
+    this.#log.warn(
+      { service, from: left.name, to: [...names] },
+      'the Service is now registered under other names; to keep a name when ports change, set roster.<port>.name',
+    );
   }
 
   /** As with definition files, a typo must neither empty a service nor put its pods with weight 0 into use. */

@@ -37,10 +37,10 @@ export function findTargets(objects: ServiceObjects, port: KubePort, mode: Addre
 }
 
 /** A dual-stack pod is in one slice per IP family, and must not get twice the traffic. */
-function findPods({ service, slices }: ServiceObjects, { name }: KubePort): Target[] {
+function findPods({ service, slices }: ServiceObjects, servicePort: KubePort): Target[] {
   const primary = slices.filter(({ family }) => family === service.family);
   const targets = (primary.length > 0 ? primary : slices).flatMap(({ ports, endpoints }) => {
-    const port = ports.get(name);
+    const port = findTargetPort(service, servicePort, ports);
     if (!port || port < 0 || port > 65_535) return [];
     return endpoints
       .filter(({ ip }) => isInstanceAddress(ip))
@@ -51,6 +51,17 @@ function findPods({ service, slices }: ServiceObjects, { name }: KubePort): Targ
       }));
   });
   return pickBest(targets);
+}
+
+/** When a port is renamed, the Service and its slices change one after the other, which must not empty the list. */
+function findTargetPort(
+  service: KubeService,
+  { name, targetPort }: KubePort,
+  ports: KubeSlice['ports'],
+): number | undefined {
+  if (ports.has(name)) return ports.get(name);
+  const isUnclaimed = (other: string): boolean => !service.ports.some((port) => port.name === other);
+  return [...ports].find(([other, port]) => port === targetPort && isUnclaimed(other))?.[1];
 }
 
 /** Only nodes with an endpoint are used, which works with either `externalTrafficPolicy`. */

@@ -25,6 +25,7 @@ export interface MarkerOptions {
   readonly isTransient?: boolean | undefined;
   /** A replica's first pass deletes instances of the previous leader, so their markers must be retracted before it. */
   readonly isReplica?: boolean;
+  readonly readDigest?: (() => string | undefined) | undefined;
 }
 
 export interface MarkerEvents {
@@ -48,10 +49,11 @@ export class Markers {
   /** A complete pass has begun and has not published yet. */
   #isOverdue: boolean;
   readonly #isReplica: boolean;
+  readonly #readDigest: MarkerOptions['readDigest'];
   readonly #transient: MarkerClient | undefined;
 
   constructor(
-    { client, writer, isTransient, isReplica = false }: MarkerOptions,
+    { client, writer, isTransient, isReplica = false, readDigest }: MarkerOptions,
     log: Logger,
     { onReset, onRetry }: MarkerEvents,
   ) {
@@ -65,17 +67,13 @@ export class Markers {
     this.#transient = isTransient ? client : undefined;
     this.#isOverdue = isReplica;
     this.#isReplica = isReplica;
+    this.#readDigest = readDigest;
     this.#log = log;
     this.#onRetry = onRetry;
   }
 
   get sentinelKey(): string | undefined {
     return this.#writer.sentinelKey;
-  }
-
-  /** Called before any instance is written. Replicas tell from the writer record whether they have missed a change. */
-  noteWrite(): void {
-    if (this.#isReplica) this.#writer.touch();
   }
 
   /** Runs before the instances are written. */
@@ -113,6 +111,7 @@ export class Markers {
       return;
     }
     await this.#tolerate(async () => {
+      this.#writer.setDigest(this.#readDigest?.());
       if (!(await this.#writer.publish(this.#findUsable(desired, stored), isComplete, options))) this.#onRetry();
       this.#isRejected = false;
       if (isComplete) this.#isOverdue = false;
@@ -143,7 +142,8 @@ export class Markers {
       if (!needsMarker(entry, pair)) continue;
       const { ip, port, protocol, attrs } = service;
       const name = fullName(service);
-      const instance = usable.get(name) ?? { ip, port, protocol, attrs, leases: new Map() };
+      const remoteNode = this.#isReplica ? service.node : undefined;
+      const instance = usable.get(name) ?? { ip, port, protocol, attrs, remoteNode, leases: new Map() };
       usable.set(name, instance);
       if (pair !== undefined) instance.leases.set(layout.root, pair.lease);
     }

@@ -16,6 +16,7 @@ export interface PermissionParts {
   readonly registry: Registry;
   readonly log: Logger;
   readonly desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
+  readonly isUserVerified: boolean;
   readonly stored: StoredKeys;
   readonly leases: Leases;
   readonly markers: Markers | undefined;
@@ -49,8 +50,11 @@ export class Permissions {
   }
 
   async #dropServices(layouts: readonly Layout[], options: CallOptions): Promise<boolean> {
-    const [storedKey] = this.#parts.stored.pairs.keys();
-    const denied = await this.services.blame(this.listEntries(), layouts, storedKey, options);
+    const { stored, registry, isUserVerified } = this.#parts;
+    const [storedKey] = stored.pairs.keys();
+    const verifyUser = async (): Promise<boolean> =>
+      isUserVerified || (storedKey !== undefined && (await isWritable(registry, [storedKey], options)));
+    const denied = await this.services.blame(this.listEntries(), layouts, verifyUser, options);
     const keys = denied.flatMap((service) => listKeys(service, this.layouts.current));
     this.#forget(
       new Set(keys),

@@ -24,7 +24,9 @@ export class PermittedServices {
 
   /** The reasons, by service name. */
   get denials(): ReadonlyMap<string, string> {
-    return new Map(Array.from(this.#denied, ([name, service]) => [name, this.#explain(service)]));
+    return new Map(
+      Array.from(this.#denied, ([name, service]) => [name, explainDenial(service, this.#layouts.current)]),
+    );
   }
 
   /** Returns the entries of the permitted services, and forgets the denied services that are no longer defined. */
@@ -37,12 +39,12 @@ export class PermittedServices {
 
   /**
    * Leaves out the services that are denied in one of `layouts`, and returns their instances. Blames none if the user can
-   * write neither another service nor `storedKey`, because then the fault is not in a definition.
+   * write no other service and fails `verifyUser`, because then the fault is not in a definition.
    */
   async blame(
     entries: Entries,
     layouts: readonly Layout[],
-    storedKey: string | undefined,
+    verifyUser: () => Promise<boolean>,
     options: CallOptions,
   ): Promise<Service[]> {
     const services = pickInstances(entries);
@@ -50,14 +52,14 @@ export class PermittedServices {
     for (const service of services.values()) {
       if (!(await isWritable(this.#registry, listKeys(service, layouts), options))) denied.push(service);
     }
-    const isAnyPermitted =
-      denied.length < services.size ||
-      (storedKey !== undefined && (await isWritable(this.#registry, [storedKey], options)));
-    if (!isAnyPermitted) return [];
+    if (denied.length === services.size && !(await verifyUser())) return [];
     for (const service of denied) {
       const { name, origin } = service;
       this.#denied.set(name, service);
-      this.#log.error({ name, origin, reason: this.#explain(service) }, 'cannot register the service');
+      this.#log.error(
+        { name, origin, reason: explainDenial(service, this.#layouts.current) },
+        'cannot register the service',
+      );
     }
     return Array.from(entries.values(), ({ service }) => service).filter(({ name }) => this.#denied.has(name));
   }
@@ -71,14 +73,14 @@ export class PermittedServices {
         this.#denied.delete(name);
     }
   }
+}
 
-  #explain(service: Service): string {
-    const prefixes = listKeys(service, this.#layouts.current).map((key) => {
-      const segments = key.split('/');
-      return `${segments.slice(0, segments.lastIndexOf(service.name, -2) + 1 || -1).join('/')}/`;
-    });
-    return `permission denied for service ${service.name}: the user needs readwrite permission on ${prefixes.join(' and ')}`;
-  }
+export function explainDenial(service: Service, layouts: readonly Layout[]): string {
+  const prefixes = listKeys(service, layouts).map((key) => {
+    const segments = key.split('/');
+    return `${segments.slice(0, segments.lastIndexOf(service.name, -2) + 1 || -1).join('/')}/`;
+  });
+  return `permission denied for service ${service.name}: the user needs readwrite permission on ${prefixes.join(' and ')}`;
 }
 
 /** Includes the keys of the layouts that leave out an instance while it is unusable or has no port. */

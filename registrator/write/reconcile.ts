@@ -36,6 +36,8 @@ export interface ReconcilerOptions extends SweepOptions, PassTiming {
   ttlSeconds: number;
   /** The desired state is complete from the start, so inherited leases are continued and their unwanted keys deleted. */
   adoptsLeases?: boolean;
+  /** The user is known to be an agent's, so a denial is due to a service even if no other service is permitted. */
+  isUserVerified?: boolean;
   /** Limit on one call to the store, and on the removal of the keys at the end, in milliseconds. */
   callTimeoutMs: number;
 }
@@ -150,6 +152,7 @@ export class Reconciler implements Writer {
       parts.records && new Records(parts.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
     this.#permissions = new Permissions(options.layouts, {
       ...parts,
+      isUserVerified: options.isUserVerified ?? false,
       stored,
       leases: this.#leases,
       markers: this.#markers,
@@ -378,9 +381,7 @@ export class Reconciler implements Writer {
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
     if (this.#sweepDue) this.#previousRun.note(this.#stored.pairs);
-    const writes = planWrites(desired, this.#stored.pairs, this.#leases);
-    if (writes.length > 0) this.#markers?.noteWrite();
-    return writes.filter((write) => {
+    return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // The record of the previous run stays until the checks have a result.
       if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;

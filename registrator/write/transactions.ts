@@ -1,10 +1,11 @@
 /** Applies planned writes: puts each key on a lease, and records what the store holds afterwards. */
 import type { CallOptions } from '../../client/api.ts';
+import { splitIntoBatches } from '../../client/batches.ts';
 import { isDenial } from '../../client/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Leases } from './leases.ts';
-import { batches, type PlannedWrite } from './plan.ts';
-import type { Registry, Write } from './registry.ts';
+import type { PlannedWrite } from './plan.ts';
+import { BATCH_KEYS_MAX, type Registry, type Write } from './registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
 export interface TransactionParts {
@@ -17,6 +18,8 @@ export interface TransactionParts {
   /** Called when the outcome of a write is unknown. */
   readonly onUncertain?: () => void;
 }
+
+const sizeOf = (write: Write): number => write.key.length + (write.kind === 'put' ? Buffer.byteLength(write.value) : 0);
 
 export class Transactions {
   readonly #parts: TransactionParts;
@@ -50,7 +53,8 @@ export class Transactions {
     const [first, ...others] = [...groups];
     const plans = [[first?.[0], [...removals, ...(first?.[1] ?? [])]] as const, ...others];
     for (const [lease, group] of plans) {
-      for (const batch of batches(group)) if (!(await this.#commit(batch, lease))) return false;
+      for (const batch of splitIntoBatches(group, BATCH_KEYS_MAX, sizeOf))
+        if (!(await this.#commit(batch, lease))) return false;
     }
     return true;
   }

@@ -35,6 +35,8 @@ export interface WriteTarget {
   readonly registry: Registry;
   readonly markerClient: MarkerClient | undefined;
   readonly inheritedLeases: readonly bigint[];
+  /** Identifies the state of the source, for other replicas to compare with theirs. */
+  readonly readDigest?: () => string | undefined;
 }
 
 /** Like `written`, but resolves with false after `timeoutMs`, or if `service` (default: any) is denied. */

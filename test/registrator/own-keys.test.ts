@@ -142,6 +142,11 @@ it.each(['this', 'the previous'])(
   },
 );
 
+it('splits large instances over several transactions', async () => {
+  await start(Array.from({ length: 12 }, (_, at) => ({ ...service('web', at + 1), tags: ['x'.repeat(200_000)] })));
+  expect(await registered('/catalog/')).toHaveLength(12);
+});
+
 describe('an address of two agents', () => {
   const listMarkers = async (root: Client) =>
     (await root.getPrefix(MARKERS_PREFIX)).kvs.map(({ key }) => key.slice(MARKERS_PREFIX.length));

@@ -24,6 +24,7 @@ export interface KubePort {
   readonly name: string;
   readonly port: number;
   readonly protocol: Protocol;
+  readonly targetPort: number | string;
   readonly nodePort: number | undefined;
 }
 
@@ -74,10 +75,11 @@ export const SERVICES: Resource<KubeService> = {
     ),
     type: spec?.type ?? 'ClusterIP',
     family: spec?.ipFamilies?.[0] ?? 'IPv4',
-    ports: (spec?.ports ?? []).map(({ name = '', port, protocol = 'TCP', nodePort }) => ({
+    ports: (spec?.ports ?? []).map(({ name = '', port, protocol = 'TCP', targetPort = port, nodePort }) => ({
       name,
       port,
       protocol: protocol.toLowerCase() as Protocol,
+      targetPort,
       nodePort,
     })),
     ingress: (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []),

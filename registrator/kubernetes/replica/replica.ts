@@ -1,8 +1,8 @@
 /**
  * One of the agents of a Kubernetes cluster. The instances' leases belong to the cluster: every replica renews them,
  * even one that cannot reach the API server, and each leader continues them. A failover therefore rewrites no instance.
- * A replica stands for election if its copy of Kubernetes is current. If none is, the last leader resumes, or else a
- * replica whose copy is not older than the registered instances.
+ * A replica stands for election if its copy of Kubernetes is current. If none is, one whose copy has all changes
+ * that were written takes over.
  */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
 import { ignoreDenial } from '../../../client/denial.ts';
+import type { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { campaign, type Leadership } from '../../../client/recipes/election.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { Logger } from '../../../lib/host/log.ts';
@@ -23,7 +24,14 @@ import type { Writer, WriteStatus, WriteTarget } from '../../write/writer.ts';
 import type { KubernetesSource } from '../source.ts';
 import { Coverage } from './coverage.ts';
 import { type FencedClient, fenceClient } from './fence.ts';
-import { findNameConflict, publishRecord, readLastWrite, readSharedState, type SharedState } from './shared-state.ts';
+import {
+  findNameConflict,
+  publishRecord,
+  readLastWrite,
+  readSharedState,
+  recordName,
+  type SharedState,
+} from './shared-state.ts';
 
 /** How long changes go unregistered after the leader has died. */
 const ELECTION_TTL_SECONDS = 5;
@@ -34,13 +42,12 @@ const RENEWALS_PER_TTL = 5;
  * then, and the leader stays to apply overrides.
  */
 const YIELD_AFTER_MS = 7_000;
-/** Other stale replicas give the last leader this many polls to resume, because its copy is the newest. */
-const VACANT_POLLS = 3;
 
 export interface ReplicaParts {
   readonly client: Client;
-  readonly source: Pick<KubernetesSource, 'uid' | 'freshness' | 'resync' | 'isResyncing'>;
+  readonly source: Pick<KubernetesSource, 'uid' | 'digest' | 'freshness' | 'resync' | 'isResyncing'>;
   readonly createReconciler: (target: WriteTarget) => Reconciler;
+  readonly reporter: Pick<NodeReporter, 'forgetUnreachableNamesakes'> | undefined;
   readonly cluster: string;
   readonly ttlSeconds: number;
   readonly callTimeoutMs: number;
@@ -74,8 +81,7 @@ export class Replica implements Writer {
   readonly #troubles = { poll: '', election: '' };
   readonly #coverage = new Coverage();
   #isLastLeader = false;
-  #vacantPolls = 0;
-  #currentAtMs = 0;
+  #yieldAtMs = 0;
   #renewAtMs = 0;
 
   /** Renews the leases at once, because they may be about to expire. */
@@ -129,7 +135,6 @@ export class Replica implements Writer {
   async #poll(): Promise<void> {
     const term = this.#term;
     const { record, candidates } = await this.#readShared(this.#stopping.signal);
-    this.#vacantPolls = candidates.some(({ replica }) => replica !== this.#name) ? 0 : this.#vacantPolls + 1;
     const conflict = this.#findConflict();
     if (conflict !== undefined) return this.#setTrouble('poll', conflict);
     await this.#renew(record?.leases ?? []);
@@ -139,6 +144,9 @@ export class Replica implements Writer {
       if (candidates.some(({ replica }) => replica === this.#name)) this.#standBy();
     }
     this.#troubles.poll = '';
+    // With a standby in place, a dead replica has been replaced.
+    if (term && candidates.length > 1)
+      await this.#parts.reporter?.forgetUnreachableNamesakes(this.#callOptions(term.end.signal));
   }
 
   #standBy(): void {
@@ -160,19 +168,19 @@ export class Replica implements Writer {
     if (this.#shared === undefined || this.#stopping.signal.aborted) return;
     if (this.#findConflict() !== undefined) this.#candidacy?.end.abort();
     else if (this.#parts.source.freshness.state === 'current') {
-      this.#currentAtMs = performance.now();
+      this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
       this.#stand(false);
     } else if (!this.#parts.source.isResyncing) {
       const hasRival = this.#shared.candidates.some(({ replica }) => replica !== this.#name);
       if (this.isLeader) {
-        if (hasRival && performance.now() - this.#currentAtMs > YIELD_AFTER_MS) this.#candidacy?.end.abort();
+        if (hasRival && performance.now() > this.#yieldAtMs) this.#candidacy?.end.abort();
       } else if (this.#mayResume && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#stand(true);
       else this.#candidacy?.end.abort();
     }
   }
 
   get #mayResume(): boolean {
-    return this.#isLastLeader || (this.#coverage.isComplete && this.#vacantPolls >= VACANT_POLLS);
+    return this.#coverage.isComplete || (this.#isLastLeader && !this.#coverage.isStoreBehind);
   }
 
   #stand(isResuming: boolean): void {
@@ -206,11 +214,19 @@ export class Replica implements Writer {
     const { record } = await this.#readShared(end.signal);
     if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#mayResume)) return;
     const client = fenceClient(this.#parts.client, leadership, () => end.abort());
+    const options = this.#callOptions(end.signal);
     // Precedes any other write, so that the previous leader cannot resume and undo it.
-    if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, this.#callOptions(end.signal));
+    // The lease is denied if the user has lost one of its services, and the reconciler then replaces it.
+    if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, options).catch(ignoreDenial);
+    await this.#warnOfRename(options);
     this.#isLastLeader = true;
-    const registry = new EtcdRegistry(client);
-    const reconciler = createReconciler({ registry, markerClient: client, inheritedLeases: record?.leases ?? [] });
+    this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
+    const reconciler = createReconciler({
+      registry: new EtcdRegistry(client),
+      markerClient: client,
+      inheritedLeases: record?.leases ?? [],
+      readDigest: () => source.digest,
+    });
     const term = { key: leadership.key, client, reconciler, end };
     this.#term = term;
     log.info({ cluster }, 'elected leader');
@@ -220,6 +236,16 @@ export class Replica implements Writer {
     this.#term = undefined;
     log.info({ cluster }, 'stepping down as leader');
     await Promise.all([this.#publish(term), reconciler.close('restart')]);
+  }
+
+  async #warnOfRename(options: CallOptions): Promise<void> {
+    const { client, source, cluster, log } = this.#parts;
+    const previous = source.uid && (await recordName(client, source.uid, cluster, options));
+    if (previous)
+      log.warn(
+        { previous, cluster },
+        'this cluster was registered under another name; repeat its drains and weight overrides',
+      );
   }
 
   async #awaitWrite(term: Term): Promise<void> {
@@ -243,7 +269,7 @@ export class Replica implements Writer {
 
   async #readShared(signal: AbortSignal): Promise<SharedState> {
     const { client, cluster, source } = this.#parts;
-    this.#coverage.note(await readLastWrite(client, cluster, this.#callOptions(signal)), source.freshness, Date.now());
+    this.#coverage.note(await readLastWrite(client, cluster, this.#callOptions(signal)), source.digest);
     this.#shared = await readSharedState(client, cluster, this.#callOptions(signal));
     const { record } = this.#shared;
     if (record !== undefined && !this.isLeader) this.#isLastLeader = record.leader === this.#name;

@@ -4,8 +4,9 @@ import type { Client } from '../../../client/client.ts';
 import { ignoreDenial } from '../../../client/denial.ts';
 import { prefixRange, valueBytes } from '../../../client/key.ts';
 import { textOf } from '../../../client/text/entry.ts';
-import { get, pairAt, put } from '../../../client/txn.ts';
+import { get, hasValue, pairAt, put } from '../../../client/txn.ts';
 import {
+  formatClusterNameKey,
   formatKubernetesElection,
   formatKubernetesKey,
   formatKubernetesWriter,
@@ -13,7 +14,7 @@ import {
   readKubernetesRecord,
   writeKubernetesRecord,
 } from '../../../model/fleet/kubernetes-record.ts';
-import { formatWriterPrefix, readWriterRecord } from '../../../model/services/hold-marker.ts';
+import { formatWriterPrefix, readWriterRecord, type WriterRecord } from '../../../model/services/hold-marker.ts';
 import type { FencedClient } from './fence.ts';
 
 export interface SharedState {
@@ -32,16 +33,31 @@ export async function readSharedState(client: Client, cluster: string, options: 
   return { record: stored && readKubernetesRecord(textOf(stored.value)), candidates };
 }
 
-/** When a leader last changed the instances, by its own clock. 0 if none has; undefined without permission. */
+/** Undefined if there is none, or no permission. */
 export async function readLastWrite(
   client: Client,
   cluster: string,
   options: CallOptions,
-): Promise<number | undefined> {
-  const records = await client
-    .getPrefix(formatWriterPrefix(formatKubernetesWriter(cluster)), options)
-    .catch(ignoreDenial);
-  return records?.kvs.reduce((ms, { value }) => Math.max(ms, readWriterRecord(textOf(value))?.writtenMs ?? 0), 0);
+): Promise<WriterRecord | undefined> {
+  const prefix = formatWriterPrefix(formatKubernetesWriter(cluster));
+  const { kvs = [] } = (await client.getPrefix(prefix, options).catch(ignoreDenial)) ?? {};
+  const last = kvs.toSorted((a, b) => a.mod_revision - b.mod_revision).at(-1);
+  return last && readWriterRecord(textOf(last.value));
+}
+
+/** Resolves with the name that the cluster had before, if that is another. */
+export async function recordName(
+  client: Client,
+  uid: string,
+  cluster: string,
+  options: CallOptions,
+): Promise<string | undefined> {
+  const key = formatClusterNameKey(uid);
+  const value = valueBytes(cluster);
+  const request = { compare: [hasValue(key, value)], failure: [get(key), put(key, value)] };
+  const response = await client.txn(request, options).catch(ignoreDenial);
+  const previous = response && pairAt(response, 0);
+  return previous && textOf(previous.value);
 }
 
 export async function publishRecord(

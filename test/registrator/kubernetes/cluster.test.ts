@@ -50,14 +50,23 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     ]);
   }
 
-  async function explain(service: string, kubeconfig = site.kubeconfig): Promise<string> {
+  async function explain(service: string, kubeconfig = site.kubeconfig, ...flags: string[]): Promise<string> {
     let output = '';
     const write = (text: string): void => {
       output += text;
     };
-    const args = ['explain', '--kubernetes', '--kubeconfig', kubeconfig, service];
+    const args = ['explain', '--kubernetes', '--kubeconfig', kubeconfig, ...flags, service];
     return `${await runRegistrator(args, { env: {}, write, writeError: write })} ${output}`;
   }
+
+  const explainAs = (user: string, service: string, kubeconfig?: string) =>
+    explain(
+      service,
+      kubeconfig,
+      '--kubernetes-cluster=east',
+      `--endpoints=${site.store.endpoint}`,
+      `--user=${user}:secret`,
+    );
 
   it('runs the commands of the guide', async () => {
     await site.addService('web', { 'roster.register': undefined });
@@ -73,10 +82,12 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       steps: {
         'kubectl create': {
           before: 'roster tls ca && roster tls client agent',
-          after: `for name in $(grep -o '[a-z]*\\.pem' ${KUBERNETES}agent/kustomization.yaml); do test -f tls/agent/$name; done`,
+          after: `for name in $(grep -o '[a-z]*\\.pem' packaging/kubernetes/agent/kustomization.yaml); do test -f tls/agent/$name; done`,
           prints: /deployment.apps\/roster-agent created/,
         },
-        'kubectl annotate': { before: waitFor('kubectl get endpointslices | grep 10.244.0.1') },
+        'kubectl annotate': {
+          before: `unset ETCDCTL_ENDPOINTS; ${waitFor('kubectl get endpointslices | grep 10.244.0.1')}`,
+        },
       },
     });
   });
@@ -124,9 +135,49 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await site.ctl(...'user add scoped:secret --preset agent --node east --service ours'.split(' '));
     await deploy('ours', 1);
     await deploy('theirs', 2);
-    const agent = await site.startAgent('--user=scoped:secret');
-    await site.lists('ours', up(1));
-    await expect.poll(() => agent.get('/ready')).toMatch(/^ready\nwarning: permission denied for service theirs/);
+    await expect.poll(() => explainAs('scoped', 'ours')).toMatch(/^1 .*no agent is the leader of cluster "east"/s);
+    await (await site.startAgent('--ttl=600')).actor.end('SIGTERM');
+    const agent = await site.startAgent('--user=scoped:secret', '--ttl=600');
+    const warning = /^ready\nwarning: permission denied for service theirs/;
+    await expect.poll(() => agent.get('/ready')).toMatch(warning);
+    expect(await explainAs('scoped', 'ours')).toMatch(/^0 .*is registered as ours/s);
+    expect(await explainAs('scoped', 'theirs')).toMatch(/^1 .*permission denied for service theirs/s);
+    await site.removePod('ours-1');
+    await site.lists('ours', []);
+    await agent.actor.end('SIGTERM');
+    expect(await (await site.startAgent('--user=scoped:secret')).get('/ready')).toMatch(warning);
+  });
+
+  it('selects instances by cluster and node, also after they expire, and warns of renames', async () => {
+    await deploy('blog', 1);
+    await site.addPod('blog', 2, 'n2');
+    const east = await site.startAgent('--ttl=3');
+    await site.lists('blog', up(1, 2));
+    const select = async (...command: string[]) =>
+      JSON.parse((await site.ctl(...command, '-w', 'json')).stdout).instances.map(({ id }: { id: string }) => id);
+    expect(await select('node', 'drain', 'east')).toHaveLength(2);
+    const west = await site.startAgent('--kubernetes-cluster=west');
+    await expect.poll(() => west.actor.errors).toContain('this cluster was registered under another name');
+    expect(east.actor.errors).not.toContain('another name');
+    expect((await site.ctl('node', 'drain', 'n1')).stderr).toContain('specify one of east/n1 and west/n1');
+    expect(await select('node', 'resume', 'east')).toHaveLength(2);
+    await expect.poll(async () => (await site.client.getPrefix(MARKERS_PREFIX)).kvs).toHaveLength(4);
+    await east.actor.end('SIGKILL');
+    await site.lists('blog', up(1, 2));
+    expect(await select('service', 'drain', 'blog', '--node', 'east/n2')).toEqual(['east:default.blog.blog-2:80']);
+
+    const ports = [80, 9100].map((port) => ({ name: `p${port}`, port, targetPort: port + 8_000 }));
+    await site.plane.request('PATCH', `${CORE}/services/blog`, { spec: { ports } });
+    await expect.poll(() => west.actor.errors).toContain('now registered under other names');
+  });
+
+  it('forgets a dead replica that has been replaced', async () => {
+    const start = () => site.startAgent('--ttl=3');
+    const [first] = [await start(), await start(), await start()];
+    const readNodes = async () => JSON.parse((await site.ctl('node', 'list', '-w', 'json')).stdout);
+    await expect.poll(readNodes).toMatchObject([{ processes: [{}, {}, {}] }]);
+    await first.actor.end('SIGKILL');
+    await expect.poll(readNodes, { interval: 500 }).toMatchObject([{ state: 'alive', processes: [{}, {}] }]);
   });
 
   it('registers node ports and load balancers, and explains omissions', async () => {
@@ -224,7 +275,9 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await site.revisions()).toEqual(expect.arrayContaining(revisions));
   });
 
-  it('reports a silent connection as stale, and yields to a replica that is current', async () => {
+  it('reports a silent connection as stale, and yields to a replica that is current', {
+    timeout: LONG_MS,
+  }, async () => {
     await deploy('pay', 1);
     const line = await slowLine(`127.0.0.1:${site.plane.port}`);
     onTestFinished(() => line.close());
@@ -232,6 +285,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       `--kubeconfig=${site.plane.writeKubeconfig({ token: site.token }, line.endpoint)}`,
     );
     const second = await site.startAgent();
+    const restore = await site.backUp();
     line.silent = true;
     await site.kubectl('annotate', 'service', 'pay', 'roster.weight=0');
     await expect.poll(() => first.get('/health'), { interval: 250 }).toContain('kubernetes is stale');
@@ -251,6 +305,9 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await site.outlastTtl();
     expect(await site.revisions(), 'the outdated replica must not resume').toEqual(revisions);
     expect(await first.get('/ready')).toContain('no replica can lead');
+    await restore();
+    await site.outlastTtl();
+    expect(await first.get('/ready'), 'nor if a restore names it as the leader').toContain('no replica can lead');
     line.silent = false;
     line.cut();
     await expect.poll(() => first.get('/health')).toBe('ok\n');
@@ -286,10 +343,8 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await site.removePod('chat-2');
     await site.lists('chat', up(1));
     const second = await site.startAgent(kubeconfig);
-    await site.outlastTtl();
     await api.close();
     await first.actor.end('SIGKILL');
-    await second.leads();
     await restore();
     await site.lists('chat', up(1));
     expect(await site.ctl('service', 'drain', 'chat', '--node', 'n1')).toMatchObject({ code: 0 });
@@ -320,6 +375,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await east.actor.end('SIGTERM');
     const namesake = await site.launch(`--kubeconfig=${other.adminConfig}`);
     await expect.poll(() => namesake.get('/ready')).toContain('another Kubernetes cluster is registered as "east"');
+    expect(await explainAs('agent', 'api', other.adminConfig)).toMatch(/^1 .*another Kubernetes cluster/s);
     await site.startAgent(`--kubeconfig=${other.adminConfig}`, '--kubernetes-cluster=west');
     await site.lists('api', [...up(1), '10.0.0.7:80 up', ...up(9)]);
     await other.request('DELETE', `${CORE}/services/api`);

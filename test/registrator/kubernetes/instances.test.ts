@@ -62,6 +62,21 @@ it('matches target ports by name, and names ports as for containers', () => {
   ]);
 });
 
+it('limits what every endpoint repeats, also if a template produces it', () => {
+  expect(summarize({ 'roster.note': 'x'.repeat(4_000) })).toContain('10.1.0.1');
+  expect(summarize({ 'roster.note': 'é'.repeat(2_100) })).toContain('exceed 4096 bytes');
+  expect(summarize({ 'roster.tags': '{{printf "%05000d" 1}}' })).toContain('exceed 4096 bytes');
+  expect(summarize({ 'roster.name': 'abcdefghijklmnopq'.split('').join() })).toContain('more than 16 names');
+});
+
+it('keeps the endpoints of a renamed port until its slices follow', () => {
+  const ports = [
+    { name: 'http', port: 80, targetPort: 8080 },
+    { name: 'metrics', port: 9100 },
+  ];
+  expect(summarize({ 'roster.80.name': 'web' }, { ports })).toMatch(/^web\/\S+ 10.1.0.1 8080\nit has no endpoints/);
+});
+
 it('registers a dual-stack pod once', () => {
   const slices = [slice('IPv4', '10.1.0.1'), slice('IPv6', 'fd00::1')];
   expect(summarize({}, { ipFamilies: ['IPv6', 'IPv4'] }, slices)).toBe('web/east:shop.web.p:80 fd00::1 8080');

@@ -168,6 +168,10 @@ class World {
     return join([...this.#objects.values()].filter(({ isDeleted }) => !isDeleted));
   }
 
+  get objects(): Change[] {
+    return [...this.#objects.values()];
+  }
+
   apply(step: Change | string): void {
     if (step === 'compact') this.api.compact();
     else if (step === 'resync') void this.source.resync();
@@ -203,7 +207,9 @@ it('starts complete, converges after any changes and faults, and reports nothing
       try {
         await world.play(faults);
         expect(world.whenReady).toEqual(world.expected);
+        const before = { digest: world.source.digest, lines: world.actual.join() };
         await world.play(steps);
+        if (world.actual.join() !== before.lines) expect(world.source.digest).not.toBe(before.digest);
         expect(world.actual).toEqual(world.expected);
         const { reports } = world;
         await world.play(faults);
@@ -214,6 +220,20 @@ it('starts complete, converges after any changes and faults, and reports nothing
     },
   );
   await fc.assert(property, { numRuns: runs(150) });
+});
+
+it('has the same digest as a replica that started later', async () => {
+  const changes = fc.array(change, { minLength: 10 });
+  const property = fc.asyncProperty(changes, changes, async (initial, later) => {
+    const first = new World(initial);
+    await first.play(later.map((each) => [each, 700]));
+    const second = new World(first.objects.toReversed());
+    expect(second.source.digest).toBeUndefined();
+    await second.play([]);
+    await Promise.all([first.source.close(), second.source.close()]);
+    expect(second.source.digest).toBe(first.source.digest);
+  });
+  await fc.assert(property, { numRuns: runs(50) });
 });
 
 it('tells a slow resync from a stalled one', async () => {
