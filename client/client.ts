@@ -61,7 +61,10 @@ export interface ClientOptions extends Credentials {
   endpoints: readonly string[];
   /** Time limit of a call in milliseconds. Default 5,000. */
   timeoutMs?: number;
-  /** Time to find a reachable endpoint, in milliseconds. Default 2,000. A login does not count towards it. */
+  /**
+   * Time to find a reachable endpoint, in milliseconds. A login does not count towards it. Default: 2,000, or the time
+   * limit of the call while a TLS connection is pending.
+   */
   dialTimeoutMs?: number;
   /** If set, endpoints without a scheme use TLS. */
   tls?: TlsOptions;
@@ -333,11 +336,19 @@ export class Client extends KeyCalls {
   }
 
   /** Connects until `deadline` and logs in until `callDeadline`. */
-  #endpointFor(deadline: number, options: CallTarget | undefined, callDeadline: number): Promise<Endpoint> {
+  async #endpointFor(deadline: number, options: CallTarget | undefined, callDeadline: number): Promise<Endpoint> {
     checkCall(options);
     this.#refuseWhenClosed();
     const only = options?.endpoint === undefined ? undefined : this.#endpoints.named(options.endpoint);
-    return this.#endpoints.connected(deadline, options?.signal, only, callDeadline);
+    for (let until = deadline; ; until = Math.min(callDeadline, Date.now() + this.#dialTimeoutMs)) {
+      try {
+        return await this.#endpoints.connected(until, options?.signal, only, callDeadline);
+      } catch (error) {
+        const isUnavailable = error instanceof RosterError && error.status === GrpcStatus.UNAVAILABLE;
+        const hasTime = this.#options.dialTimeoutMs === undefined && until < callDeadline;
+        if (!isUnavailable || !hasTime || !(only ?? this.#endpoints).mayBeQueued) throw error;
+      }
+    }
   }
 
   #refuseWhenClosed(): void {

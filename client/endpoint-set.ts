@@ -58,6 +58,11 @@ export class EndpointSet {
     this.#endpoints = names.map(this.#make);
   }
 
+  /** Whether an attempt to connect is still waiting, possibly for its handshake. */
+  get mayBeQueued(): boolean {
+    return this.#endpoints.some(({ mayBeQueued }) => mayBeQueued);
+  }
+
   /** The endpoint with this name, in the list or not. */
   named(name: string): Endpoint {
     const known = this.#endpoints.find((endpoint) => endpoint.name === name) ?? this.#others.get(name);

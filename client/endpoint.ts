@@ -98,6 +98,11 @@ export class Endpoint {
     });
   }
 
+  /** A busy member queues TLS handshakes. */
+  get mayBeQueued(): boolean {
+    return this.#address.secure && this.#channel.isDialing;
+  }
+
   /**
    * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
    */

@@ -3,7 +3,7 @@
  * lease as lost when the server says so, or before the server can have ended it. The time counts from when the last
  * answered renewal was sent, because the server counts from when it arrived.
  */
-import { GrpcStatus, otherError, rosterError } from '../core/errors.ts';
+import { GrpcStatus, otherError, RosterError, rosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../core/wire/messages.ts';
 import { SleepAwareClock } from '../lib/host/sleep-aware-clock.ts';
@@ -79,7 +79,9 @@ class Lease implements KeptLease {
   /** The server may have ended the lease by now. */
   becomeOverdue(): void {
     if (this.hooks.onOverdue === undefined) {
-      this.lose();
+      const { code, status } = rosterError('LeaseNotFound');
+      const text = `the lease was not renewed within its TTL of ${this.ttlSeconds} s, and may have expired`;
+      this.lose(new RosterError(code, status, text));
       return;
     }
     this.lostAt = Number.POSITIVE_INFINITY;
@@ -87,9 +89,9 @@ class Lease implements KeptLease {
     this.hooks.onOverdue();
   }
 
-  lose(): void {
+  lose(reason = rosterError('LeaseNotFound')): void {
     this.close();
-    this.#lost.abort(rosterError('LeaseNotFound'));
+    this.#lost.abort(reason);
   }
 }
 

@@ -15,6 +15,12 @@ export interface TlsOptions extends Pem {
 
 type Verification = Pick<ConnectionOptions, 'rejectUnauthorized' | 'checkServerIdentity'>;
 
+/**
+ * With older OpenSSL, a handshake that starts with P-256 costs both sides less than half, which decides how fast a fleet
+ * reconnects. From 3.5, the default is a post-quantum group, and stays.
+ */
+const KEY_EXCHANGE = /^3\.[0-4]\./.test(process.versions.openssl) && { ecdhCurve: 'P-256:X25519:P-384:P-521:X448' };
+
 const contexts = new WeakMap<TlsOptions, { readonly pem: Pem; readonly context: SecureContext }>();
 
 /**
@@ -25,7 +31,7 @@ export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): Secur
   const known = contexts.get(tls);
   if (known !== undefined && isDeepStrictEqual(known.pem, pem)) return known.context;
   checkPem(pem);
-  const context = createSecureContext(pem);
+  const context = createSecureContext({ ...pem, ...KEY_EXCHANGE });
   contexts.set(tls, { pem, context });
   return context;
 }

@@ -60,6 +60,10 @@ export class Channel {
     this.#options = options;
   }
 
+  get isDialing(): boolean {
+    return this.#attempt !== undefined;
+  }
+
   /**
    * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
    * Shortly after a failed attempt, it returns false at once.

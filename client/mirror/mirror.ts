@@ -2,11 +2,13 @@
  * The one loop that lists a range, watches it and recovers. Every long-running reader uses it, and learns through its
  * {@link FreshnessTracker} whether its data is current.
  */
+
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
 import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../api.ts';
+import { isDenial, nameDenial } from '../denial.ts';
 import type { KeyRange } from '../key.ts';
 import { readAll } from '../pages.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
@@ -118,7 +120,7 @@ export async function* tail(
         heartbeat: new TrackedHeartbeat(options, backoff, !mustVerify),
       });
     } catch (error) {
-      await pauseAfter(error, backoff, options);
+      await pauseAfter(isDenial(error) ? nameDenial(error, 'read', checkpoint.range) : error, backoff, options);
       if (signal.aborted) return;
     }
   }

@@ -25,6 +25,7 @@ const FIRST_LIST_MS = 1_000;
 const SWEEP_INTERVAL_MS = 10_000;
 /** Limit on the warnings about denied names in one sweep interval. */
 export const DENIAL_WARNINGS_MAX = 5;
+const FULL = `cannot watch more than ${WATCHED_SERVICES_MAX} services on demand; use --catalog full`;
 
 export interface OnDemandOptions {
   readonly hold?: Omit<HoldOptions, 'storage'>;
@@ -76,6 +77,10 @@ export class OnDemandCatalog implements ServiceLookup {
   /** Undefined while no permitted service is watched. */
   get freshness(): Freshness | undefined {
     return [...this.#watched.values()].some(({ catalog }) => !catalog.isDenied) ? this.#tracker.freshness : undefined;
+  }
+
+  get warning(): string | undefined {
+    return this.#isFull ? FULL : undefined;
   }
 
   get holds(): HoldStatus[] {
@@ -174,10 +179,7 @@ export class OnDemandCatalog implements ServiceLookup {
       this.#drop(name, watched);
       return true;
     }
-    if (!this.#isFull) {
-      const message = `cannot watch more than ${WATCHED_SERVICES_MAX} services on demand; use --catalog full`;
-      this.#log.warn({ service }, message);
-    }
+    if (!this.#isFull) this.#log.warn({ service }, FULL);
     this.#isFull = true;
     return false;
   }

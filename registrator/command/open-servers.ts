@@ -138,7 +138,10 @@ export async function openServers(
   if (listen !== undefined) {
     const app = new Hono()
       .route('/', guard)
-      .route('/', endpoints(agent, { queries, xds, kubernetes, readers, holds }))
+      .route(
+        '/',
+        endpoints(agent, { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning }),
+      )
       .route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }

@@ -15,7 +15,7 @@ export class InstanceDigest {
     this.#hashes.delete(group);
     if (instances.length === 0) return;
     // The time of a failure is each replica's own.
-    const text = JSON.stringify(instances.map(({ failures: _, ...instance }) => instance));
+    const text = JSON.stringify(instances.map((instance) => ({ ...instance, failures: undefined })));
     const hash = createHash('sha256').update(text).digest().readBigUInt64BE();
     this.#hashes.set(group, hash);
     this.#combined ^= hash;

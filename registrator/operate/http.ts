@@ -22,6 +22,7 @@ const REASON_CHARS_MAX = 1_000;
 
 export interface Observed extends ServerCounts {
   readonly readers?: (() => Readers) | undefined;
+  readonly catalogWarning?: () => string | undefined;
   readonly holds?: (() => readonly HoldStatus[]) | undefined;
 }
 
@@ -32,7 +33,7 @@ function describeKubernetes(freshness: Freshness | undefined): string | undefine
 
 export function endpoints(
   agent: RunningAgent,
-  { readers = () => ({}), holds = () => [], ...counts }: Observed = {},
+  { readers = () => ({}), holds = () => [], catalogWarning, ...counts }: Observed = {},
 ): Hono {
   let ready = false;
   void agent.ready.then(() => {
@@ -45,8 +46,9 @@ export function endpoints(
     const held = holds();
     const { kubernetes, ...storeReaders } = readers();
     const warning =
-      [describeKubernetes(kubernetes), describeStale(storeReaders), describeHolds(held)].filter(Boolean).join('. ') ||
-      undefined;
+      [describeKubernetes(kubernetes), describeStale(storeReaders), describeHolds(held), catalogWarning?.()]
+        .filter(Boolean)
+        .join('. ') || undefined;
     if (isVerbose(url))
       return context.json({ ...reportHealth(url, readers(), warning), ...(held.length > 0 && { holds: held }) });
     return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);

@@ -122,7 +122,8 @@ describe('a lease after the machine has slept', () => {
     time.wall += 6_000;
     time.boot += 6_000;
     expect(clock.nowMs()).toBe(11_000);
-    expect(() => either.throwIfAborted()).toThrow(/requested lease not found/);
+    expect(() => either.throwIfAborted()).toThrow('not renewed within its TTL of 10 s');
+    expect(lease.lost.reason).toMatchObject({ code: 'LeaseNotFound' });
     expect(lease.lost.aborted).toBe(true);
     keeper.close();
     endpoints.close();

@@ -1,9 +1,12 @@
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createSecureServer } from 'node:http2';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as grpc from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../client/client.ts';
 
 // Made for this test and valid for 127.0.0.1 from 2020 to 2120. It protects nothing.
@@ -152,4 +155,26 @@ describe('a Unix socket', () => {
     expect(await get(`unix://${secure}`)).toMatch(/expects TLS/);
     expect(await get(`unix://${folder}/none.sock`)).toMatch(/none\.sock: connect ENOENT/);
   });
+});
+
+it('waits for a queued handshake unless it has a dial timeout, also if the server has only X25519', async () => {
+  const server = createSecureServer({ key, cert, ecdhCurve: 'X25519' }).on('stream', (stream) => {
+    const headers = { 'content-type': 'application/grpc', 'grpc-status': 3, 'grpc-message': 'answered' };
+    stream.on('error', () => {}).respond(headers, { endStream: true });
+  });
+  const queued: Socket[] = [];
+  const listener = createServer({ pauseOnConnect: true }, (socket) => queued.push(socket.on('error', () => {})));
+  await once(listener.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void listener.close());
+  const call = (options: Partial<ClientOptions>) => {
+    const endpoints = [`127.0.0.1:${(listener.address() as AddressInfo).port}`];
+    const client = new Client({ endpoints, tls: { ca: cert }, timeoutMs: 60_000, ...options });
+    onTestFinished(() => client.close());
+    return client.get('a').catch((error: Error) => error.message);
+  };
+  const patient = call({});
+  expect(await call({ dialTimeoutMs: 2_500 })).toContain('no response');
+  for (const socket of queued) server.emit('connection', socket);
+  expect(await patient).toBe('answered');
+  expect(queued).toHaveLength(2);
 });

@@ -8,7 +8,7 @@ import {
   RequestQueue,
   SLICE_MS,
   UNTIMED_REQUESTS,
-} from '../../lib/grpc/server/request-queue.ts';
+} from '../../lib/grpc/call/request-queue.ts';
 import { data, destroyClients, rst } from '../http2/support.ts';
 import { begin, prefixed, put, rangeRequest, rig, WATCH } from './rig.ts';
 

@@ -119,7 +119,7 @@ it('watches the saved services before anyone asks for them', async () => {
 });
 
 it('fails only the names that its user may not read', async () => {
-  const { root, connection } = await startScopedStore();
+  const { root, ctl, connection } = await startScopedStore();
   await root.put('/services/web/a', '10.0.0.1:80');
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
@@ -134,6 +134,11 @@ it('fails only the names that its user may not read', async () => {
   expect(denials()).toHaveLength(DENIAL_WARNINGS_MAX);
   await expect.poll(() => ask(catalog, 'web')).toEqual(['10.0.0.1']);
   expect(catalog.freshness?.state).toBe('current');
+  await ctl('user revoke-role web roster:agent:web');
+  await expect
+    .poll(() => catalog.freshness)
+    .toMatchObject({ cause: 'rejected', reason: expect.stringContaining('/web/') });
+  expect(await ask(catalog, 'web')).toEqual(['10.0.0.1']);
 });
 
 it('holds the expired instances of a watched service', async () => {
@@ -161,6 +166,7 @@ it('keeps its services in a flood of unknown names, and forgets those names late
   await expect.poll(() => ask(catalog, 'web')).toEqual(['10.0.0.1']);
   const flood = await Promise.all(Array.from({ length: WATCHED_SERVICES_MAX }, (_, at) => ask(catalog, `typo${at}`)));
   expect(flood.slice(-2)).toEqual(['SERVFAIL', 'SERVFAIL']);
+  expect(catalog.warning).toContain('cannot watch more than 500 services');
   await expect.poll(() => ask(catalog, 'db')).toEqual(['10.0.0.1']);
   expect(catalog.knows('web')).toBe(true);
 
@@ -168,4 +174,5 @@ it('keeps its services in a flood of unknown names, and forgets those names late
   vi.advanceTimersByTime(10_000);
   later.mockRestore();
   await expect.poll(countWatches).toBe(2 * ['web', 'db', 'planned'].length);
+  expect(catalog.warning).toBeUndefined();
 });

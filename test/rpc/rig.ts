@@ -1,4 +1,5 @@
 /** One member with real parts except disk and network, and methods that call its RPCs as a transport does. */
+
 import { createStateMachine } from '../../core/apply/create.ts';
 import { RosterError } from '../../core/errors.ts';
 import { Node } from '../../core/node/node.ts';
@@ -10,6 +11,7 @@ import { Prng } from '../../core/util/prng.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import type * as m from '../../core/wire/messages.ts';
 import type { MessageType as WireType } from '../../core/wire/schema.ts';
+import { RequestQueue } from '../../lib/grpc/call/request-queue.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import { type RpcContext, rpcContext } from '../../server/api/rpc/context.ts';
 import { allMethods } from '../../server/api/rpc/methods.ts';
@@ -28,6 +30,8 @@ export class Rig {
   readonly context: RpcContext;
   readonly sent: PeerMessage[] = [];
   ms = 1_000_000;
+  /** The time that requests have taken. Reads are queued only if a test advances it. */
+  busyMs = 0;
   readonly #methods: Map<string, Method>;
   readonly #tasks: (() => void)[] = [];
 
@@ -66,6 +70,7 @@ export class Rig {
       node: this.node,
       machine,
       limits,
+      confirmedReads: new RequestQueue(() => this.busyMs),
       ...(reads === undefined ? {} : { reads }),
     });
     this.#methods = new Map(allMethods(this.context).map((method) => [method.path, method]));

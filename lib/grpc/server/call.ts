@@ -5,13 +5,13 @@
 
 import { type GrpcStatus, RosterError, GrpcStatus as Status } from '../../../core/errors.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
+import type { RequestQueue } from '../call/request-queue.ts';
 import type { Admission, CallContext } from '../call/service.ts';
 import { type AssemblyMemory, MessageReader, type MessageSink } from '../framing/message-reader.ts';
 import { PREFIX_BYTES } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
 import { type Deadlines, Timed } from './deadlines.ts';
 import { chooseDecompressor } from './decompress.ts';
-import type { RequestQueue } from './request-queue.ts';
 import { trailers, trailersOnly } from './status.ts';
 
 /** Bytes of the messages of all calls, including prefixes. */

@@ -6,13 +6,13 @@
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import type { RequestQueue } from '../call/request-queue.ts';
 import type { Method } from '../call/service.ts';
 import { AssemblyMemory } from '../framing/message-reader.ts';
 import type { RequestHeaders } from '../http2/header-list.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { Call, CallEnvironment, Traffic } from './call.ts';
 import { Deadlines, parseTimeout } from './deadlines.ts';
-import type { RequestQueue } from './request-queue.ts';
 import { trailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';

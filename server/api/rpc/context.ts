@@ -2,11 +2,13 @@
  * What every RPC handler works with: the Raft node, the state machine and this member's identity. Also completes
  * response headers.
  */
+
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Member, ResponseHeader } from '../../../core/wire/messages.ts';
+import { RequestQueue } from '../../../lib/grpc/call/request-queue.ts';
 import type { CallContext, CheckDone, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Identity } from '../../config/identity.ts';
@@ -31,6 +33,8 @@ export interface RpcContext {
   readonly stopping?: AbortSignal;
   /** Memory of all reads in progress. */
   readonly reads: ReadBudget;
+  /** Reads whose ReadIndex has been confirmed. */
+  readonly confirmedReads: RequestQueue;
   /** Number of responses since the start. Long responses pause while it grows (slice-pause.ts). */
   readonly answers: { count: number };
   /** When a client last received a whole snapshot, in milliseconds since 1970; 0: not since the start. */
@@ -59,12 +63,14 @@ export function rpcContext(
   parts: Pick<RpcContext, 'identity' | 'node' | 'machine' | 'limits' | 'quota' | 'audit' | 'stopping'> & {
     security?: Security;
     reads?: ReadBudget;
+    confirmedReads?: RequestQueue;
   },
 ): RpcContext {
   const { membership } = parts.machine;
   return {
     ...parts,
     reads: parts.reads ?? new ReadBudget(),
+    confirmedReads: parts.confirmedReads ?? new RequestQueue(),
     answers: { count: 0 },
     snapshots: { sentAtMs: 0 },
     security: parts.security ?? new Security(parts),
@@ -164,7 +170,15 @@ export function afterReadIndex<Res extends object>(
     else permitted(context, call, request, (refusal) => done(refusal ?? completed(context, read())));
   };
   if (serializable) run();
-  else context.node.linearizableRead(run);
+  else queueLinearizableRead(context, run);
+}
+
+/** One ReadIndex can confirm thousands of reads. In a single turn, they would delay lease renewals, Raft and probes. */
+export function queueLinearizableRead({ node, confirmedReads }: RpcContext, run: (error?: RosterError) => void): void {
+  node.linearizableRead((error) => {
+    if (error !== undefined || confirmedReads.admit()) run(error);
+    else confirmedReads.add(run);
+  });
 }
 
 /**

@@ -7,7 +7,7 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import { collectRange } from './collected-range.ts';
-import { completed, permitted, type RpcContext } from './context.ts';
+import { completed, permitted, queueLinearizableRead, type RpcContext } from './context.ts';
 import { isStored, measureRange } from './pieced-range.ts';
 import { PACED_READ_BYTES, reserveFor, SMALL_READ_BYTES } from './read-budget.ts';
 
@@ -35,7 +35,7 @@ export function rangeCall(
     else permitted(context, call, request, read);
   };
   if (request.serializable) permittedRead();
-  else context.node.linearizableRead(permittedRead);
+  else queueLinearizableRead(context, permittedRead);
 }
 
 /** A read at an earlier revision may have to skip any number of keys that did not exist then. */

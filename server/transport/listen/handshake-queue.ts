@@ -16,7 +16,7 @@ export const YIELD_MS_MAX = 250;
 /** A socket is no longer read after this much, which is more than any ClientHello. */
 const EARLY_BYTES_MAX = 16 * 1024;
 
-/** See lib/grpc/server/request-queue.ts. */
+/** See lib/grpc/call/request-queue.ts. */
 export interface RequestBacklog {
   admit(): boolean;
   add(run: () => void): void;
