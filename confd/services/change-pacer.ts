@@ -7,6 +7,7 @@ export class ChangePacer {
   readonly #notify: (names: readonly string[]) => void;
   /** At most one entry per service. */
   readonly #pending = new Set<string>();
+  #isVisible = false;
   #lastMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
@@ -18,10 +19,11 @@ export class ChangePacer {
     return this.#pending.has(name);
   }
 
-  /** An urgent change takes the waiting ones along. */
-  add(names: Iterable<string>, isUrgent: boolean): void {
+  /** An urgent change takes the waiting ones along. An invisible one causes no reload, and so delays no later change. */
+  add(names: Iterable<string>, isUrgent: boolean, isVisible = true): void {
     for (const name of names) this.#pending.add(name);
     if (this.#pending.size === 0) return;
+    this.#isVisible ||= isVisible;
     const waitMs = this.#lastMs + ADDITION_INTERVAL_MS - performance.now();
     if (isUrgent || waitMs <= 0) this.#flush();
     else this.#timer ??= setTimeout(() => this.#flush(), waitMs);
@@ -34,7 +36,8 @@ export class ChangePacer {
   #flush(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    this.#lastMs = performance.now();
+    if (this.#isVisible) this.#lastMs = performance.now();
+    this.#isVisible = false;
     const names = [...this.#pending];
     this.#pending.clear();
     this.#notify(names);

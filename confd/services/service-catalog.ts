@@ -291,7 +291,7 @@ export class ServiceCatalog {
       // The first instance ends an outage, and any instance can displace a held one.
       isUrgent ||= list.held.length > 0 || (serving === 1 && changes.some(([, after]) => after?.name === name));
     }
-    this.#pacer.add(names, isUrgent);
+    this.#pacer.add(names, isUrgent, changes.length > 0);
   }
 
   /** Returns whether `services` has a different entry for the list. */

@@ -18,3 +18,18 @@ it('batches a burst of additions, and passes on a removal at once', () => {
   expect(notified.slice(3)).toEqual([['api', 'web']]);
   expect(vi.getTimerCount()).toBe(0);
 });
+
+it('does not delay an addition after a change that templates cannot see', () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  const pacer = new ChangePacer(() => {});
+  pacer.add(['web'], false);
+  pacer.add(['web'], false, false);
+  vi.advanceTimersByTime(ADDITION_INTERVAL_MS);
+  pacer.add(['api'], false);
+  expect(pacer.isPending('api')).toBe(false);
+  pacer.add(['db'], false);
+  pacer.add(['web'], false, false);
+  vi.advanceTimersByTime(ADDITION_INTERVAL_MS);
+  pacer.add(['api'], false);
+  expect(pacer.isPending('api')).toBe(true);
+});
