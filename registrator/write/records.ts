@@ -110,8 +110,8 @@ export class Records {
       this.#isRestored = true;
     }
     const wanted = this.#source.wanted();
-    const fresh = [...wanted.keys()].some((key) => !this.pairs.has(key));
-    if (fresh || (this.#verifyDue && this.pairs.size > 0)) await this.#stored.verify(wanted, options);
+    const added = [...wanted.keys()].filter((key) => !this.pairs.has(key));
+    await (this.#verifyDue ? this.#stored.verify(wanted, options) : this.#stored.read(added, wanted, options));
     this.#verifyDue = false;
     this.#stored.forgetForeign(wanted);
     const isWritten = await this.#transactions.write(planWrites(wanted, this.pairs, this.#leases));

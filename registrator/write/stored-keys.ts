@@ -32,8 +32,11 @@ export class StoredKeys {
   }
 
   /** Reads the wanted keys, the known ones and `others`. */
-  async verify(wanted: Wanted, options: CallOptions, others: readonly string[] = []): Promise<void> {
-    const keys = [...new Set([...wanted.keys(), ...this.#pairs.keys(), ...others])];
+  verify(wanted: Wanted, options: CallOptions, others: readonly string[] = []): Promise<void> {
+    return this.read([...new Set([...wanted.keys(), ...this.#pairs.keys(), ...others])], wanted, options);
+  }
+
+  async read(keys: readonly string[], wanted: Wanted, options: CallOptions): Promise<void> {
     for (const batch of batches(keys)) {
       const found = await this.#registry.read(batch, options);
       for (const [at, key] of batch.entries()) this.#observe(key, found[at], wanted);
