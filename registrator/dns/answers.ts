@@ -19,9 +19,7 @@ export type ZoneResolver = (hostname: string, type?: string) => Buffer[] | undef
  * target's address follows, because stub resolvers do not ask again.
  */
 export function answerService(all: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
-  // Address records carry no weight, so a client that uses all of them would send each the same traffic.
-  const weighted = type === 'A' || type === 'AAAA' ? all.filter(({ isWeightless }) => !isWeightless) : all;
-  const endpoints = weighted.length > 0 ? weighted : all;
+  const endpoints = type === 'A' || type === 'AAAA' ? preferWeighted(all, type) : all;
   const glueOf = ({ target, isHostname, address }: Endpoint, only?: string): Buffer[] =>
     (isHostname ? resolve(target, only) : undefined) ??
     (address && (!only || only === address.type) ? [address.glue] : []);
@@ -35,6 +33,18 @@ export function answerService(all: readonly Endpoint[], type: string, resolve: Z
     additionals: type === 'SRV' ? uniqueTargets(shuffled).flatMap((endpoint) => glueOf(endpoint)) : [],
     rankFor: (client) => listRecords(inStableOrder(endpoints, client), type),
   };
+}
+
+/**
+ * Address records carry no weight, so a client that uses all of them would send each the same traffic. A client may have
+ * only one IP family, so the other does not count.
+ */
+function preferWeighted(endpoints: readonly Endpoint[], type: string): readonly Endpoint[] {
+  const weighted = endpoints.filter(({ isWeightless }) => !isWeightless);
+  const addressed = weighted.filter(({ isHostname }) => !isHostname);
+  const hasAnswer =
+    addressed.length > 0 ? addressed.some(({ address }) => address?.type === type) : weighted.length > 0;
+  return hasAnswer ? weighted : endpoints;
 }
 
 function listRecords(endpoints: readonly Endpoint[], type: string): Buffer[] {

@@ -105,6 +105,11 @@ it('omits addresses with weight 0, unless there are no others', async () => {
   expect(ask('next.web.service.consul')).toEqual(['10.0.0.8']);
 });
 
+it('compares weights within an IP family', async () => {
+  const { ask } = await openZone(json('web', 'a', { weight: 0 }), json('web', 'b', { ip: 'fd00::1' }));
+  expect(ask('web.service.consul')).toEqual(['10.0.0.7']);
+});
+
 it('takes no SRV priority from Consul metadata', async () => {
   const { respond } = await openZone(json('web', 'a', { attrs: { priority: '5' }, consul: { id: 'a' } }));
   expect(respond('web.service.consul', 'SRV').answers).toMatchObject([{ data: { priority: 1 } }]);
