@@ -23,7 +23,7 @@ import {
 import { InstanceDigest } from './digest.ts';
 import { ApiFreshness } from './freshness.ts';
 import { describeService, type InstanceOptions, isInvalid, REGISTER, type ServiceOutcome } from './instances.ts';
-import type { ServiceObjects } from './targets.ts';
+import { type NamedPorts, resolveNamedPorts, type ServiceObjects } from './targets.ts';
 
 export class KubernetesSource implements Source {
   readonly name = 'kubernetes';
@@ -36,6 +36,7 @@ export class KubernetesSource implements Source {
   readonly #slices: Reflector<KubeSlice>;
   readonly #nodes: Reflector<KubeNode>;
   /** By `<namespace>/<name>` of the Service, like the next four. */
+  readonly #namedPorts = new Map<string, NamedPorts>();
   readonly #slicesByService = new SetIndex<KubeSlice>();
   readonly #lastValid = new Map<string, KubeService['annotations']>();
   readonly #reported = new Map<string, readonly Service[]>();
@@ -166,7 +167,10 @@ export class KubernetesSource implements Source {
     const slices = [...this.#slicesByService.get(key)];
     if (service?.annotations[REGISTER] === undefined) this.#lastValid.delete(key);
     if (service === undefined) this.#noteProblems(key, []);
-    const outcome = service && this.#describe(key, { service, slices, nodes: this.#nodes.objects });
+    const namedPorts = service && resolveNamedPorts(service, slices, this.#namedPorts.get(key));
+    if (namedPorts?.size) this.#namedPorts.set(key, namedPorts);
+    else this.#namedPorts.delete(key);
+    const outcome = service && this.#describe(key, { service, slices, namedPorts, nodes: this.#nodes.objects });
     const before = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
     const instances = (outcome?.ports ?? [])
       .flatMap((port) => port.instances)

@@ -9,6 +9,25 @@ export interface ServiceObjects {
   readonly service: KubeService;
   readonly slices: readonly KubeSlice[];
   readonly nodes: ReadonlyMap<string, KubeNode>;
+  readonly namedPorts?: NamedPorts | undefined;
+}
+
+/** The numbers that each named `targetPort` last had. They can differ between pods. */
+export type NamedPorts = ReadonlyMap<string, readonly number[]>;
+
+export function resolveNamedPorts(
+  service: KubeService,
+  slices: readonly KubeSlice[],
+  previous?: NamedPorts,
+): NamedPorts {
+  const resolved = new Map<string, readonly number[]>();
+  for (const { name, targetPort } of service.ports) {
+    if (typeof targetPort === 'number') continue;
+    const numbers = slices.flatMap(({ ports }) => ports.get(name) ?? []);
+    if (numbers.length < slices.length) numbers.push(...(previous?.get(targetPort) ?? []));
+    resolved.set(targetPort, [...new Set(numbers)]);
+  }
+  return resolved;
 }
 
 export interface Target extends KubeEndpoint {
@@ -37,10 +56,11 @@ export function findTargets(objects: ServiceObjects, port: KubePort, mode: Addre
 }
 
 /** A dual-stack pod is in one slice per IP family, and must not get twice the traffic. */
-function findPods({ service, slices }: ServiceObjects, servicePort: KubePort): Target[] {
+function findPods(objects: ServiceObjects, servicePort: KubePort): Target[] {
+  const { service, slices } = objects;
   const primary = slices.filter(({ family }) => family === service.family);
   const targets = (primary.length > 0 ? primary : slices).flatMap(({ ports, endpoints }) => {
-    const port = findTargetPort(service, servicePort, ports);
+    const port = findTargetPort(objects, servicePort, ports);
     if (!port || port < 0 || port > 65_535) return [];
     return endpoints
       .filter(({ ip }) => isInstanceAddress(ip))
@@ -55,13 +75,14 @@ function findPods({ service, slices }: ServiceObjects, servicePort: KubePort): T
 
 /** When a port is renamed, the Service and its slices change one after the other, which must not empty the list. */
 function findTargetPort(
-  service: KubeService,
+  { service, namedPorts }: ServiceObjects,
   { name, targetPort }: KubePort,
   ports: KubeSlice['ports'],
 ): number | undefined {
   if (ports.has(name)) return ports.get(name);
   const isUnclaimed = (other: string): boolean => !service.ports.some((port) => port.name === other);
-  return [...ports].find(([other, port]) => port === targetPort && isUnclaimed(other))?.[1];
+  const numbers = typeof targetPort === 'number' ? [targetPort] : namedPorts?.get(targetPort);
+  return [...ports].find(([other, port]) => numbers?.some((each) => each === port) && isUnclaimed(other))?.[1];
 }
 
 /** Only nodes with an endpoint are used, which works with either `externalTrafficPolicy`. */

@@ -1,9 +1,9 @@
 /** Whether a replica's copy of Kubernetes has every change that a leader has written, so that it would undo none. */
-import type { WriterRecord } from '../../../model/services/hold-marker.ts';
+import type { LastWrite } from './shared-state.ts';
 
 export class Coverage {
   /** Survives a restore, like the instances that readers hold. */
-  #latest: WriterRecord | undefined;
+  #latest: LastWrite | undefined;
   #isComplete = false;
   #isStoreBehind = false;
 
@@ -17,10 +17,12 @@ export class Coverage {
   }
 
   /** A copy only moves forward, so one match with `ownDigest` lasts until the next write. */
-  note(stored: WriterRecord | undefined, ownDigest: string | undefined): void {
+  note(stored: LastWrite | undefined, ownDigest: string | undefined): void {
     const advanceMs = (stored?.writtenMs ?? 0) - (this.#latest?.writtenMs ?? 0);
-    this.#isStoreBehind = advanceMs < 0;
-    if (advanceMs > 0) {
+    // A restore sets revisions back, and the clock of a new leader may be behind.
+    const isNewer = advanceMs > 0 || (stored?.revision ?? 0) > (this.#latest?.revision ?? 0);
+    this.#isStoreBehind = !isNewer && advanceMs < 0;
+    if (isNewer) {
       this.#latest = stored;
       this.#isComplete = false;
     }

@@ -33,16 +33,21 @@ export async function readSharedState(client: Client, cluster: string, options: 
   return { record: stored && readKubernetesRecord(textOf(stored.value)), candidates };
 }
 
+export interface LastWrite extends WriterRecord {
+  readonly revision: number;
+}
+
 /** Undefined if there is none, or no permission. */
 export async function readLastWrite(
   client: Client,
   cluster: string,
   options: CallOptions,
-): Promise<WriterRecord | undefined> {
+): Promise<LastWrite | undefined> {
   const prefix = formatWriterPrefix(formatKubernetesWriter(cluster));
   const { kvs = [] } = (await client.getPrefix(prefix, options).catch(ignoreDenial)) ?? {};
   const last = kvs.toSorted((a, b) => a.mod_revision - b.mod_revision).at(-1);
-  return last && readWriterRecord(textOf(last.value));
+  const record = last && readWriterRecord(textOf(last.value));
+  return record && { ...record, revision: last.mod_revision };
 }
 
 /** Resolves with the name that the cluster had before, if that is another. */

@@ -4,7 +4,17 @@ import { Coverage } from '../../../registrator/kubernetes/replica/coverage.ts';
 
 const step = fc.constantFrom('change', 'write', 'catch up', 'back up', 'restore');
 const recordOf = (version: number) =>
-  version === 0 ? undefined : { sinceMs: 0, writtenMs: version, digest: String(version) };
+  version === 0 ? undefined : { sinceMs: 0, writtenMs: version, revision: version, digest: String(version) };
+
+it.each([
+  ['by a leader whose clock is behind', { writtenMs: 1 }],
+  ['after a restore', { revision: 1 }],
+])('notices a write %s', (_, difference) => {
+  const coverage = new Coverage();
+  coverage.note(recordOf(5), '5');
+  coverage.note({ ...recordOf(6)!, ...difference }, '5');
+  expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, false]);
+});
 
 it('lets a replica lead with the copy that was last written, and never with an older one', () => {
   const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {

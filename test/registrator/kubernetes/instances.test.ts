@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { SERVICES, SLICES } from '../../../registrator/kubernetes/api/resources.ts';
 import { describeService } from '../../../registrator/kubernetes/instances.ts';
+import { findTargets, resolveNamedPorts } from '../../../registrator/kubernetes/targets.ts';
 
 const slice = (addressType: string, address: string, ports: object[] | null = [{ port: 8080 }]) => ({
   addressType,
@@ -75,6 +76,29 @@ it('keeps the endpoints of a renamed port until its slices follow', () => {
     { name: 'metrics', port: 9100 },
   ];
   expect(summarize({ 'roster.80.name': 'web' }, { ports })).toMatch(/^web\/\S+ 10.1.0.1 8080\nit has no endpoints/);
+});
+
+it('follows the rename of a port with a named targetPort, whichever object changes first', () => {
+  const version = (name: string, ...others: object[]) => ({
+    service: SERVICES.reduce({
+      metadata: {},
+      spec: { ports: [{ name, port: 80, targetPort: 'web' }, ...others] },
+    } as object),
+    slices: [8080, 8081].map((port) =>
+      SLICES.reduce({
+        ...slice('IPv4', '', [...others, { name, port }]),
+        endpoints: [{ addresses: [`10.1.0.${port - 8079}`] }],
+      } as object),
+    ),
+  });
+  const [old, next] = [version(''), version('http', { name: 'metrics', port: 9100 })];
+  for (const service of [old.service, next.service]) {
+    for (const slices of [old.slices, [old.slices[0]!, next.slices[1]!], next.slices]) {
+      const namedPorts = resolveNamedPorts(service, slices, resolveNamedPorts(old.service, old.slices));
+      const targets = findTargets({ service, slices, namedPorts, nodes: new Map() }, service.ports[0]!, 'pod');
+      expect(targets).toMatchObject([{ port: 8080 }, { port: 8081 }]);
+    }
+  }
 });
 
 it('registers a dual-stack pod once', () => {
