@@ -4,7 +4,12 @@
  */
 
 import { isIP } from 'node:net';
-import { type ConnectionOptions, checkServerIdentity, createSecureContext, type SecureContext } from 'node:tls';
+import nodeTls, {
+  type ConnectionOptions,
+  checkServerIdentity,
+  createSecureContext,
+  type SecureContext,
+} from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { checkPem, type Pem, pemOptions } from '../lib/host/pem.ts';
 
@@ -19,7 +24,11 @@ type Verification = Pick<ConnectionOptions, 'rejectUnauthorized' | 'checkServerI
  * With older OpenSSL, a handshake that starts with P-256 costs both sides less than half, which decides how fast a fleet
  * reconnects. From 3.5, the default is a post-quantum group, and stays.
  */
-const KEY_EXCHANGE = /^3\.[0-4]\./.test(process.versions.openssl) && { ecdhCurve: 'P-256:X25519:P-384:P-521:X448' };
+function chooseKeyExchange(): string {
+  if (nodeTls.DEFAULT_ECDH_CURVE !== 'auto' || !/^3\.[0-4]\./.test(process.versions.openssl))
+    return nodeTls.DEFAULT_ECDH_CURVE;
+  return 'P-256:X25519:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096:ffdhe6144:ffdhe8192';
+}
 
 const contexts = new WeakMap<TlsOptions, { readonly pem: Pem; readonly context: SecureContext }>();
 
@@ -31,7 +40,7 @@ export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): Secur
   const known = contexts.get(tls);
   if (known !== undefined && isDeepStrictEqual(known.pem, pem)) return known.context;
   checkPem(pem);
-  const context = createSecureContext({ ...pem, ...KEY_EXCHANGE });
+  const context = createSecureContext({ ...pem, ecdhCurve: chooseKeyExchange() });
   contexts.set(tls, { pem, context });
   return context;
 }

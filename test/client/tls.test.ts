@@ -5,9 +5,11 @@ import { createSecureServer } from 'node:http2';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import nodeTls from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../client/client.ts';
+import { connectionOptions } from '../../client/tls.ts';
 
 // Made for this test and valid for 127.0.0.1 from 2020 to 2120. It protects nothing.
 const key = `-----BEGIN PRIVATE KEY-----
@@ -155,6 +157,32 @@ describe('a Unix socket', () => {
     expect(await get(`unix://${secure}`)).toMatch(/expects TLS/);
     expect(await get(`unix://${folder}/none.sock`)).toMatch(/none\.sock: connect ENOENT/);
   });
+});
+
+it.each([
+  ['auto', 'ffdhe2048', true],
+  ['P-384', 'P-384', true],
+  ['P-384', 'P-256', false],
+])('with the default group %s and a server that has only %s, connects: %s', async (group, ecdhCurve, expected) => {
+  const server = nodeTls.createServer({ key, cert, ecdhCurve }, (socket) => socket.on('error', () => {}).resume());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const original = nodeTls.DEFAULT_ECDH_CURVE;
+  onTestFinished(() => {
+    nodeTls.DEFAULT_ECDH_CURVE = original;
+    server.close();
+  });
+  nodeTls.DEFAULT_ECDH_CURVE = group;
+  const socket = nodeTls.connect(
+    (server.address() as AddressInfo).port,
+    '127.0.0.1',
+    connectionOptions('127.0.0.1', { ca: cert }),
+  );
+  const isConnected = await once(socket, 'secureConnect').then(
+    () => true,
+    () => false,
+  );
+  socket.destroy();
+  expect(isConnected).toBe(expected);
 });
 
 it('waits for a queued handshake unless it has a dial timeout, also if the server has only X25519', async () => {
