@@ -18,6 +18,8 @@ export interface CallContext {
   readonly cancelled: boolean;
   /** The time until the caller's deadline. */
   readonly remainingMs?: number;
+  /** The encoded size of a unary gRPC request. */
+  readonly requestBytes?: number;
   /** The status with which the call was cancelled. */
   readonly cancelStatus?: GrpcStatus;
   /** Calls `listener` once when the call is cancelled or exceeds its deadline, at once if it already has. */

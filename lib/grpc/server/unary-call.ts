@@ -30,6 +30,10 @@ export class UnaryCall extends Call {
     this.#method = method;
   }
 
+  get requestBytes(): number {
+    return this.#end - this.#start;
+  }
+
   message(bytes: Uint8Array, start: number, end: number): boolean {
     if (this.#bytes !== undefined) {
       throw multipleRequests();

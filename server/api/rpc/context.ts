@@ -170,14 +170,18 @@ export function afterReadIndex<Res extends object>(
     else permitted(context, call, request, (refusal) => done(refusal ?? completed(context, read())));
   };
   if (serializable) run();
-  else queueLinearizableRead(context, run);
+  else queueLinearizableRead(context, call, run);
 }
 
 /** One ReadIndex can confirm thousands of reads. In a single turn, they would delay lease renewals, Raft and probes. */
-export function queueLinearizableRead({ node, confirmedReads }: RpcContext, run: (error?: RosterError) => void): void {
+export function queueLinearizableRead(
+  { node, confirmedReads }: RpcContext,
+  call: CallContext,
+  run: (error?: RosterError) => void,
+): void {
   node.linearizableRead((error) => {
     if (error !== undefined || confirmedReads.admit()) run(error);
-    else confirmedReads.add(run);
+    else confirmedReads.add(run, call.requestBytes);
   });
 }
 

@@ -35,7 +35,7 @@ export function rangeCall(
     else permitted(context, call, request, read);
   };
   if (request.serializable) permittedRead();
-  else queueLinearizableRead(context, permittedRead);
+  else queueLinearizableRead(context, call, permittedRead);
 }
 
 /** A read at an earlier revision may have to skip any number of keys that did not exist then. */
