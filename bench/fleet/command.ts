@@ -28,10 +28,11 @@ const help = `npm run bench -- fleet [options]
 
 Requires root, unshare, ip and iptables. A phase's time ends when every key is in
 the store and every agent is current. Its counts include the following 20 s, and
-cover at least 80 s.`;
+cover the same time for every size, at least 80 s.`;
 
 const SITE_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
 const SANDBOX = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');
+const WINDOW_MS_MIN = 80_000;
 const MIB = 1024 * 1024;
 
 const COLUMNS: Readonly<Record<string, (outcome: Outcome) => string | number>> = {
@@ -71,23 +72,25 @@ export async function benchFleet(args: string[]): Promise<void> {
     process.exitCode = values.help ? 0 : 2;
     return console.log(help);
   }
-  let smallest: readonly Outcome[] | undefined;
-  for (const agents of sizes) {
+  // Counts include idle traffic, so smaller fleets are observed for as long as the largest.
+  let windowsMs = phases.map(() => WINDOW_MS_MIN);
+  const results: { agents: number; outcomes: Outcome[] }[] = [];
+  for (const agents of sizes.toSorted((a, b) => b - a)) {
     const starting = Math.min(Number(values.starting), agents);
-    const outcomes = await runSite({ agents, starting, auth }, phases, values.verbose);
+    const outcomes = await runSite({ agents, starting, auth }, { phases, windowsMs, isVerbose: values.verbose });
+    windowsMs = outcomes.map(({ windowMs = 0 }) => windowMs);
+    results.unshift({ agents, outcomes });
+  }
+  for (const [index, { agents, outcomes }] of results.entries()) {
+    const smallest = index === 0 ? undefined : results[0]!.outcomes;
     console.log(`\n${agents} agents, --auth ${auth}\n\n${formatOutcomes(phases, outcomes, smallest)}`);
-    smallest ??= outcomes;
   }
 }
 
 /** The kernel ends all of the site's processes with its PID namespace. */
-async function runSite(
-  fleet: Omit<Plan, 'directory'>,
-  phases: readonly string[],
-  isVerbose: boolean,
-): Promise<Outcome[]> {
+async function runSite(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>): Promise<Outcome[]> {
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
-  const job: Job = { plan: { ...fleet, directory }, phases, isVerbose };
+  const job: Job = { plan: { ...fleet, directory }, ...run };
   const args = [...SANDBOX, 'ip link set lo up && "$@"', 'sh', process.execPath, SITE_MAIN, JSON.stringify(job)];
   const env = {
     PATH: `${process.env.PATH}:/usr/sbin:/sbin`,

@@ -10,6 +10,8 @@ import { throttled } from './throttle.ts';
 
 export interface Outcome extends Figures {
   readonly remark?: string;
+  /** The time that the counts cover, if it is longer than the phase. */
+  readonly windowMs?: number;
 }
 
 /** One period of the agents' comparison with the store. */
@@ -20,14 +22,12 @@ const CHANGE_INTERVAL_MS = 300;
 const ROLLING_SHARE = 0.02;
 /** Long enough for a lease to expire. */
 const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
-/** Counts include idle traffic, so fleets of different sizes are compared over the same time. */
-const WINDOW_MS_MIN = 80_000;
 const TIMED_HASHES = 10;
 
-export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> = {
-  async start(site) {
+export const PHASES: Readonly<Record<string, (site: Site, windowMs: number) => Promise<Outcome>>> = {
+  async start(site, windowMs) {
     const hashSeconds = site.plan.auth === 'certificate' ? undefined : timeHash() * site.plan.agents;
-    const outcome = await recover(site, async () => {
+    const outcome = await recover(site, windowMs, async () => {
       await site.shards.ask('start', Math.ceil(site.plan.starting / site.shards.pids.length));
       await site.settle(0);
     });
@@ -51,15 +51,15 @@ export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> 
     return { ...figures, remark: `${CHANGES} changes reached the last agent in ${p50} ms (p50), ${p99} ms (p99)` };
   },
 
-  upgrade: (site) =>
-    recover(site, async () => {
+  upgrade: (site, windowMs) =>
+    recover(site, windowMs, async () => {
       await site.shards.ask('start', Math.ceil((site.plan.agents * ROLLING_SHARE) / site.shards.pids.length));
       await site.settle(0);
     }),
 
-  async restart(site) {
+  async restart(site, windowMs) {
     const { members } = site.cluster;
-    const outcome = await recover(site, async () => {
+    const outcome = await recover(site, windowMs, async () => {
       await Promise.all(members.map((member) => member.end('SIGKILL')));
       await sleep(PAST_TTL_MS);
       for (const member of members) member.start();
@@ -68,39 +68,39 @@ export const PHASES: Readonly<Record<string, (site: Site) => Promise<Outcome>>> 
     return { ...outcome, seconds: outcome.seconds - PAST_TTL_MS / 1_000 };
   },
 
-  async leader(site) {
+  async leader(site, windowMs) {
     const { client, members } = site.cluster;
     const statuses = await Promise.all(LOCAL_ENDPOINTS.map((endpoint) => client.status(endpoint)));
     const leader = members[statuses.findIndex((status) => status.leader === status.header?.member_id)]!;
-    return recover(site, async () => {
+    return recover(site, windowMs, async () => {
       await leader.end('SIGKILL');
       await site.settle();
       leader.start();
     });
   },
 
-  async partition(site) {
+  async partition(site, windowMs) {
     await partitioned(() => site.expire());
-    return recover(site, () => site.settle());
+    return recover(site, windowMs, () => site.settle());
   },
 
-  async throttled(site) {
+  async throttled(site, windowMs) {
     await partitioned(() => site.expire());
     const pids = site.cluster.members.map(({ pid }) => pid);
-    return recover(site, () => throttled(pids, 0.5, () => site.settle()));
+    return recover(site, windowMs, () => throttled(pids, 0.5, () => site.settle()));
   },
 };
 
-/** Times `work`, but keeps counting until a lease that it has starved would have expired. */
-async function recover(site: Site, work: () => Promise<void>): Promise<Outcome> {
+/** Times `work`, but keeps counting until a lease that it has starved would have expired, and for `windowMs`. */
+async function recover(site: Site, windowMs: number, work: () => Promise<void>): Promise<Outcome> {
   let seconds = 0;
   const figures = await site.measure(async () => {
     const startMs = performance.now();
     await work();
     seconds = (performance.now() - startMs) / 1_000;
-    await sleep(Math.max(PAST_TTL_MS, WINDOW_MS_MIN - seconds * 1_000));
+    await sleep(Math.max(PAST_TTL_MS, windowMs - seconds * 1_000));
   });
-  return { ...figures, seconds };
+  return { ...figures, seconds, windowMs: Math.max(windowMs, seconds * 1_000 + PAST_TTL_MS) };
 }
 
 /** Returns the seconds of the fastest of several. */

@@ -6,15 +6,17 @@ import { Site } from './site.ts';
 export interface Job {
   readonly plan: Plan;
   readonly phases: readonly string[];
+  /** The minimum time that the counts of each phase cover. */
+  readonly windowsMs: readonly number[];
   readonly isVerbose: boolean;
 }
 
-const { plan, phases, isVerbose } = JSON.parse(process.argv[2]!) as Job;
+const { plan, phases, windowsMs, isVerbose } = JSON.parse(process.argv[2]!) as Job;
 const site = await Site.start(plan);
 const outcomes: Outcome[] = [];
-for (const phase of phases) {
+for (const [index, phase] of phases.entries()) {
   console.error(`${plan.agents} agents: ${phase}`);
-  outcomes.push(await PHASES[phase]!(site));
+  outcomes.push(await PHASES[phase]!(site, windowsMs[index]!));
   const [warnings = []] = await site.shards.ask('takeWarnings');
   if (!isVerbose) continue;
   console.error(`  ${JSON.stringify(outcomes.at(-1))}`);
