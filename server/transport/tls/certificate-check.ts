@@ -8,14 +8,22 @@ import type { Tls } from './tls.ts';
 /** Certificates of a chain that are checked for revocation; real chains are shorter. */
 const CHAIN_LENGTH_MAX = 16;
 
+/** Undefined if none is required. Node parses each certificate of a chain again, and only revocation needs them. */
+export function readClientCertificate(socket: TLSSocket, { policy, credentials }: Tls): PeerCertificate | undefined {
+  return policy.demandCertificate ? socket.getPeerCertificate(credentials.revoked !== undefined) : undefined;
+}
+
 /** The reason to reject the client of a finished handshake; undefined if it may connect. */
-export function clientRejection(socket: TLSSocket, tls: Tls): string | undefined {
+export function clientRejection(
+  socket: TLSSocket,
+  certificate: PeerCertificate | undefined,
+  tls: Tls,
+): string | undefined {
   if (!tls.policy.demandCertificate) return undefined;
-  const certificate = socket.getPeerCertificate(true);
   // Without a client certificate, Node returns an empty object.
   if (certificate?.raw === undefined) return 'the client presented no certificate';
   if (!socket.authorized) return chainReason(String(socket.authorizationError), certificate);
-  return revokedReason(certificate, tls) ?? nameReason(certificate, tls);
+  return revokedReason(certificate as DetailedPeerCertificate, tls) ?? nameReason(certificate, tls);
 }
 
 /** The reason why the certificate does not belong to the dialed server; undefined if it does. */

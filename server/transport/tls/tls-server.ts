@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { addressRejection } from './address-check.ts';
-import { clientRejection } from './certificate-check.ts';
+import { clientRejection, readClientCertificate } from './certificate-check.ts';
 import type { Refusal } from './refusals.ts';
 import type { Tls } from './tls.ts';
 
@@ -65,7 +65,7 @@ export function createTlsServer(options: TlsServerOptions): Server {
 function checkClient(socket: TLSSocket, { tls, onSecure, onRefused }: TlsServerOptions, over: () => void): void {
   // Read now, because a destroyed socket has no address.
   const remote = addressOf(socket);
-  const certificate = tls.policy.demandCertificate ? socket.getPeerCertificate() : undefined;
+  const certificate = readClientCertificate(socket, tls);
   const settle = (reason: string | undefined): void => {
     over();
     if (reason === undefined) {
@@ -75,7 +75,7 @@ function checkClient(socket: TLSSocket, { tls, onSecure, onRefused }: TlsServerO
     onRefused({ remote, reason, ...describe(certificate) });
     socket.destroy();
   };
-  const reason = clientRejection(socket, tls);
+  const reason = clientRejection(socket, certificate, tls);
   if (reason !== undefined || !tls.policy.checkAddress || certificate === undefined) settle(reason);
   else void addressRejection(remote, certificate).then(settle);
 }
