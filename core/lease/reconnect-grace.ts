@@ -8,8 +8,8 @@
 export const RENEWALS_WITHOUT_GRACE = 100;
 /** The grace lasts while at least ten leases per second are renewed for the first time. */
 export const GRACE_MS_PER_RENEWAL = 100;
-/** It ends at most this long after the last one. */
-export const GRACE_LEAD_MS_MAX = 5_000;
+/** It ends at most this long after the last one. Clients back off for as long from a member with too many logins. */
+export const GRACE_LEAD_MS_MAX = 10_000;
 /** Limits how long a dead holder can keep a lease, such as a lock. */
 export const GRACE_TTLS_MAX = 4;
 
