@@ -305,6 +305,7 @@ export class Client extends KeyCalls {
     for (;;) {
       const endpoint = await this.#endpointFor(Math.min(deadline, started + this.#dialTimeoutMs), options, deadline);
       const { token } = this.#endpoints.login;
+      const isLate = Date.now() > (started + deadline) / 2;
       try {
         onSend?.();
         return await endpoint.unary(method, request, deadline, options?.signal, metadata);
@@ -315,6 +316,8 @@ export class Client extends KeyCalls {
           renewed = true;
           continue;
         }
+        // Connecting has used up the time. To fail over would cost a busy cluster another handshake.
+        if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) throw error;
         this.#endpoints.report(endpoint, error);
         if (error.status !== GrpcStatus.UNAVAILABLE) throw error;
         const pause = backoff.next();

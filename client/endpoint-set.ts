@@ -1,7 +1,7 @@
 /** The endpoints of a client, and the one in use. A connected endpoint is used until a caller reports a failure. */
 
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
-import { Backoff, sleep } from '../lib/host/wait.ts';
+import { sleep } from '../lib/host/wait.ts';
 import { type ConnectionOptions, cancelled, Endpoint } from './endpoint.ts';
 import type { DialRace } from './grpc/channel.ts';
 import { type Credentials, Login } from './login.ts';
@@ -9,6 +9,8 @@ import type { TlsOptions } from './tls.ts';
 
 /** Time limit for a login outside of a call. Servers with a high --bcrypt-cost need seconds, and queue logins. */
 const LOGIN_MS_MAX = 60_000;
+/** Between rounds, and before a failure, so that a caller that retries at once does not spin. */
+const PAUSE_MS_MIN = 50;
 /** Limit on the endpoints, more than the members of any cluster. */
 export const ENDPOINTS_MAX = 64;
 
@@ -90,8 +92,7 @@ export class EndpointSet {
     const first = only === undefined ? this.#current : 0;
     if (this.#race.winner !== undefined) this.#race = new Race();
     const race = only === undefined ? this.#race : undefined;
-    const backoff = new Backoff();
-    for (;;) {
+    for (let round = 0; ; round++) {
       for (let i = 0; i < candidates.length; i++) {
         const next = candidates[(first + i) % candidates.length]!;
         const share = (deadline - Date.now()) / (candidates.length - i);
@@ -110,8 +111,8 @@ export class EndpointSet {
           return endpoint;
         }
       }
-      const pause = backoff.next();
-      if (Date.now() + pause >= deadline) break;
+      const pause = choosePause(candidates, deadline - Date.now(), round === 0);
+      if (pause === undefined) break;
       await sleep(pause, signal);
     }
     const reasons = await Promise.all(candidates.map(async (one) => `${one.name}: ${await one.reason(callDeadline)}`));
@@ -133,4 +134,13 @@ export class EndpointSet {
     for (const endpoint of this.#endpoints) endpoint.close();
     for (const endpoint of this.#others.values()) endpoint.close();
   }
+}
+
+/** The channels back off with jitter, so an earlier round would find nothing to do. Undefined if none is left. */
+function choosePause(candidates: readonly Endpoint[], remainingMs: number, isFirst: boolean): number | undefined {
+  if (remainingMs <= PAUSE_MS_MIN) return undefined;
+  if (candidates.some(({ backoffMs }) => backoffMs === 0)) return PAUSE_MS_MIN;
+  // Timers can fire a millisecond early.
+  const pauses = candidates.map(({ backoffMs }) => Math.ceil(backoffMs) + 1).filter((ms) => ms < remainingMs);
+  return isFirst || pauses.length > 0 ? Math.max(PAUSE_MS_MIN, ...pauses) : undefined;
 }

@@ -103,6 +103,10 @@ export class Endpoint {
     return this.#address.secure && this.#channel.isDialing;
   }
 
+  get backoffMs(): number {
+    return this.#channel.backoffMs;
+  }
+
   /**
    * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
    */

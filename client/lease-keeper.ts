@@ -60,6 +60,11 @@ class Lease implements KeptLease {
     return (this.ttlSeconds * 1_000) / RENEWALS_PER_TTL;
   }
 
+  /** Renewals that are sent together share a packet, and a round trip to the leader. */
+  mayRenewEarly(now: number): boolean {
+    return this.unansweredSince === undefined && this.renewAt - now <= this.renewalMs / 2;
+  }
+
   /** The server has granted `ttlSeconds` in response to a request sent at `sentAt`. */
   extend(sentAt: number, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * 1_000;
@@ -194,10 +199,12 @@ export class LeaseKeeper {
   #tick(): void {
     const now = this.nowMs();
     let next = now + CHECK_MS;
+    const isSending = [...this.#leases.values()].some(({ renewAt }) => now >= renewAt);
     for (const lease of this.#leases.values()) {
       if (now >= lease.lostAt) lease.becomeOverdue();
       if (lease.isGivenUp) continue;
       if (now >= lease.renewAt) this.#renewalDue(lease, now);
+      else if (isSending && lease.mayRenewEarly(now)) this.#renew(lease);
       next = Math.min(next, lease.lostAt, lease.renewAt);
     }
     if (this.#leases.size > 0) this.#tickIn(next - now);
@@ -218,8 +225,14 @@ export class LeaseKeeper {
       lease.renewAt = silentUntil;
       return;
     }
-    // The stream or its server does not respond. The next stream renews every lease when it opens.
-    this.#stream.restart();
     lease.renewAt = now + lease.renewalMs;
+    const { unansweredSince } = lease;
+    // After a stall of this process, timers run before the sockets are read.
+    setImmediate(() => {
+      if (lease.isGivenUp) return;
+      // The next stream renews every lease when it opens.
+      if (lease.unansweredSince === unansweredSince) this.#stream.restart();
+      else if (lease.unansweredSince === undefined) this.#renew(lease);
+    });
   }
 }

@@ -70,7 +70,7 @@ export class Call {
     stream.on('end', () => {
       if (this.#outcome !== undefined) this.#end(this.#outcome);
       // The server has ended the call: this side, too.
-      stream.end();
+      this.finish();
     });
     // `close` follows, and knows more.
     stream.on('error', () => {});

@@ -2,12 +2,14 @@
  * A gRPC channel to one server: connects when it is asked to, and makes calls on the connection. The parts of gRPC that
  * etcd's API needs, on node:http2. A call is never repeated here.
  */
+
 import { GrpcStatus } from '../../core/errors.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import { Call, type CallEvents } from './call.ts';
-import { type Connection, type Keepalive, openConnection, type Place } from './connection.ts';
+import { type Connection, type Keepalive, openConnection } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';
 import type { ResponseBudget } from './response-budget.ts';
+import type { Place } from './socket.ts';
 
 export interface ChannelOptions extends Place {
   /** The `:authority` of every call. */
@@ -64,6 +66,11 @@ export class Channel {
     return this.#attempt !== undefined;
   }
 
+  /** The time until the next attempt to connect is allowed. */
+  get backoffMs(): number {
+    return Math.max(this.#nextAttemptMs - performance.now(), 0);
+  }
+
   /**
    * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
    * Shortly after a failed attempt, it returns false at once.
@@ -72,7 +79,7 @@ export class Channel {
     if (this.#connection !== undefined) return true;
     if (this.#life.signal.aborted || signal?.aborted || Date.now() >= deadline) return false;
     if (this.#attempt === undefined) {
-      if (performance.now() < this.#nextAttemptMs) return false;
+      if (this.backoffMs > 0) return false;
       this.#attempt = this.#dial(race).finally(() => {
         this.#attempt = undefined;
       });

@@ -1,17 +1,8 @@
 /** One HTTP/2 connection to a server. It keeps the process alive only while it carries calls. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
-import { connect as connectTcp, type Socket } from 'node:net';
-import { connect as connectTls, type ConnectionOptions as TlsConnectionOptions } from 'node:tls';
-import { onAbort } from '../../lib/host/wait.ts';
-import { connectThrough, proxyFor } from './proxy.ts';
-
-export interface Place {
-  readonly address: { readonly path: string } | { readonly host: string; readonly port: number };
-  /** Called for each connection. Absent: without TLS. */
-  readonly tls?: (() => TlsConnectionOptions) | undefined;
-  /** Connects directly, even if the environment names a proxy. */
-  readonly direct?: boolean;
-}
+import type { Socket } from 'node:net';
+import { onAbort, setIoTimeout } from '../../lib/host/wait.ts';
+import { openSocket, type Place } from './socket.ts';
 
 export interface Keepalive {
   /** Interval of pings while there are calls. */
@@ -58,14 +49,6 @@ export async function openConnection(place: Place, keepalive: Keepalive, signal:
       resolve(new Connection(session, socket, keepalive));
     });
   });
-}
-
-async function openSocket({ address, tls, direct }: Place, signal: AbortSignal): Promise<Socket> {
-  const secure = tls?.();
-  const proxy = direct || 'path' in address ? undefined : proxyFor(address.host);
-  const socket = proxy === undefined || 'path' in address ? undefined : await connectThrough(proxy, address, signal);
-  if (secure === undefined) return socket ?? connectTcp(address).setNoDelay();
-  return connectTls({ ...address, ...secure, ALPNProtocols: ['h2'], ...(socket && { socket }) }).setNoDelay();
 }
 
 export class Connection {
@@ -128,20 +111,21 @@ export class Connection {
 
   #begin(): void {
     this.#session.ref();
-    const { timeMs, timeoutMs } = this.#keepalive;
-    this.#pings ??= setInterval(() => {
-      const silent = setTimeout(() => {
-        this.#lose(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
-        this.#session.destroy();
-      }, timeoutMs).unref();
-      const answered = (): void => {
-        clearTimeout(silent);
-        this.#isSilent = false;
-        if (this.#calls === 0) this.#stopPings();
-      };
-      const sent = !this.#session.destroyed && this.#session.ping(answered);
-      if (!sent) clearTimeout(silent);
-    }, timeMs).unref();
+    this.#pings ??= setInterval(() => this.#ping(), this.#keepalive.timeMs).unref();
+  }
+
+  #ping(): void {
+    const { timeoutMs } = this.#keepalive;
+    const cancel = setIoTimeout(() => {
+      this.#lose(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
+      this.#session.destroy();
+    }, timeoutMs);
+    const answered = (): void => {
+      cancel();
+      this.#isSilent = false;
+      if (this.#calls === 0) this.#stopPings();
+    };
+    if (this.#session.destroyed || !this.#session.ping(answered)) cancel();
   }
 
   #rest(): void {

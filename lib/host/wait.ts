@@ -71,6 +71,26 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/**
+ * A time limit for the response to a request of this turn, which a stall of this process cannot trigger: it starts once
+ * the request has been flushed, and pending input is read before `onTimeout` runs. Does not keep the process alive.
+ * Returns a function that cancels it.
+ */
+export function setIoTimeout(onTimeout: () => void, ms: number): () => void {
+  let timer: NodeJS.Timeout | undefined;
+  let isCanceled = false;
+  const expire = (): void => {
+    if (!isCanceled) onTimeout();
+  };
+  setImmediate(() => {
+    if (!isCanceled) timer = setTimeout(() => setImmediate(expire), ms).unref();
+  });
+  return () => {
+    isCanceled = true;
+    clearTimeout(timer);
+  };
+}
+
 /** Runs `work` with a signal that fires when `signal` does, or when the work has ended. */
 export async function within<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const inner = new AbortController();

@@ -14,6 +14,7 @@ import { MessageStream } from '../../client/grpc/message-stream.ts';
 import { proxyFor } from '../../client/grpc/proxy.ts';
 import { MessageReader } from '../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../lib/grpc/framing/prefix.ts';
+import { freePort } from '../support/ports.ts';
 import { slowLine } from '../support/slow-line.ts';
 
 const closing: (() => unknown)[] = [];
@@ -248,6 +249,20 @@ describe('the connection', () => {
       unhandled: false,
     });
   });
+});
+
+it('sets up TLS only for a server that accepts the connection', async () => {
+  const tls = () => {
+    throw new Error('TLS was set up');
+  };
+  for (const [port, reason] of [
+    [await freePort(), 'ECONNREFUSED'],
+    [await listening(createServer()), 'TLS was set up'],
+  ] as const) {
+    const channel = new Channel({ address: { host: '127.0.0.1', port }, authority: 'test', tls });
+    expect(await channel.connect(Date.now() + 60_000)).toBe(false);
+    expect(channel.reason).toContain(reason);
+  }
 });
 
 describe('a connection that has gone silent', () => {

@@ -59,7 +59,7 @@ export class Session extends EventEmitter {
   constructor(socket: Socket) {
     super();
     this.#socket = socket;
-    socket.on('connect', () => this.#send({ type: 'settings' }));
+    this.#send({ type: 'settings' });
     socket.on('frame', (frame: Frame) => this.#receive(frame));
     socket.on('error', (error) => this.emit('error', error));
     socket.on('close', () => this.destroy());
