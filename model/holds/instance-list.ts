@@ -9,6 +9,8 @@ import { Vacancies } from './vacancies.ts';
 export const EXPIRY_WINDOW_MS = 60_000;
 /** Expiries this close together are treated as if they had arrived in one batch. */
 const SIMULTANEOUS_MS = 500;
+/** Renewals are not synchronized, so the expiries of one outage are up to this far apart. */
+const SAME_OUTAGE_MS = 10_000;
 /** Fewer unmarked instances often stop together on purpose, as in a restart. */
 const GUARDED_MIN = 3;
 
@@ -45,6 +47,8 @@ export class InstanceList {
   dueMs = Number.POSITIVE_INFINITY;
   readonly #policy: HoldPolicy;
   readonly #missing = new Set<MissingInstance>();
+  /** Recently lost instances that cannot be held, oldest first. Their return must not displace a held one. */
+  readonly #unholdable = new Map<Instance, number>();
   #held: readonly MissingInstance[] = [];
   #guarded: readonly MissingInstance[] = [];
 
@@ -120,9 +124,11 @@ export class InstanceList {
   applyRules(facts: ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): MissingInstance[] {
     const missing = [...this.#missing];
     // The last instance to expire may be one that cannot be held, such as that of an older agent.
-    const hasLoss = missing.some(({ absence, mark, instance }) => {
+    const losses = missing.filter(({ absence, mark, instance }) => {
       return absence.sinceMs === nowMs && mark?.state !== 'retracted' && isUsable(instance);
     });
+    const hasLoss = losses.length > 0;
+    this.#noteUnholdable(losses, nowMs);
     let hasAged = false;
     for (const each of missing) {
       if (nowMs < this.#keptUntilMs(each, facts)) continue;
@@ -164,12 +170,32 @@ export class InstanceList {
     for (const { instance } of expired) if (!this.before.has(instance.id)) this.before.set(instance.id, instance);
     if (fresh.length === 0 && !hasLoss) return;
     const isMajority = 2 * expired.length > this.before.size || expired.length > this.#serving().length;
+    if (isMajority && !isHolding) this.#countUnholdable(expired);
     for (const each of isMajority ? expired : fresh) {
       if (isMajority) {
         if (each.absence.phase === 'removed' && !each.absence.isReserve) this.#requireProbe(each, nowMs);
         each.absence.isReserve = false;
       }
       each.absence.phase = isMajority ? 'held' : 'removed';
+    }
+  }
+
+  #noteUnholdable(losses: readonly MissingInstance[], nowMs: number): void {
+    for (const [instance, lostMs] of this.#unholdable) {
+      if (nowMs - lostMs <= EXPIRY_WINDOW_MS + SAME_OUTAGE_MS) break;
+      this.#unholdable.delete(instance);
+    }
+    for (const { instance, mark, unprovenUntilMs } of losses) {
+      if ((mark === undefined || mark.fixedMs === 0) && unprovenUntilMs === 0) this.#unholdable.set(instance, nowMs);
+    }
+  }
+
+  /** Those that were lost after the first expiry are in {@link before} already. */
+  #countUnholdable(expired: readonly MissingInstance[]): void {
+    const firstMs = expired.reduce((ms, { absence }) => Math.min(ms, absence.sinceMs), Number.POSITIVE_INFINITY);
+    for (const [instance, lostMs] of this.#unholdable) {
+      const isSameOutage = firstMs - SAME_OUTAGE_MS <= lostMs && lostMs <= firstMs;
+      if (isSameOutage && !this.before.has(instance.id)) this.before.set(instance.id, instance);
     }
   }
 

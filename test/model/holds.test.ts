@@ -165,6 +165,18 @@ describe('expired instances', () => {
     expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['', 'a*']);
   });
 
+  it.each([
+    ['has no marker', (reader: Reader) => reader.registerUnmarked('u')],
+    ['has hold=false', (reader: Reader) => reader.register('u', { fixedMs: 0 })],
+  ])('are not displaced by the return of an instance that expired with them and %s', (_, register) => {
+    const listAfter = ([first, second]: string, gapMs: number) =>
+      register(
+        register(new Reader('a')).wait(1).expire(first!).wait(gapMs).expire(second!).probe('a', 'open').wait(90_000),
+      ).list();
+    for (const order of ['ua', 'au']) expect(listAfter(order, 4_000)).toContain('a*');
+    expect(listAfter('ua', 30_000)).toBe('u');
+  });
+
   it('fill a list only up to its earlier size, and do not return once they have been replaced', () => {
     const reader = new Reader('ab').expire('ab');
     expect([reader.register('x').list(), reader.register('y').list(), reader.remove('xy').list()]).toEqual([

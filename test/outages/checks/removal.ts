@@ -7,9 +7,10 @@ import { describeView, type View } from './view.ts';
 
 export function checkRemovals(view: View): void {
   const { reader, ports, connectedMs } = view;
-  for (const { instance, removals, restoredUnmarkedMs } of view.instances) {
+  for (const { instance, removals, restoredUnmarkedMs, interruptedMs } of view.instances) {
     // Exception: an instance without a marker is guarded by `resolve`, and retained by the renderer after a restore.
     if (reader.name !== 'dns' && nowMs() - restoredUnmarkedMs < EXPIRY_MS + GUARD_MS) continue;
+    if (reader.name === 'resolve' && nowMs() - interruptedMs < EXPIRY_MS + GUARD_MS) continue;
     for (const { cause, sinceMs, dueMs = Number.POSITIVE_INFINITY, informed } of removals.values()) {
       if (nowMs() >= dueMs && connectedMs >= RECONNECT_MS + (cause === 'dead' ? PROBE_MS : 0)) informed.add(reader);
       check(

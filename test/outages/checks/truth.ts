@@ -42,6 +42,8 @@ export class InstanceTruth {
   readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
   /** When a restore last brought it back without a marker, or it lost the marker before readers had seen it. */
   restoredUnmarkedMs = Number.NEGATIVE_INFINITY;
+  /** When its agent last stopped so soon after connecting that it may have written the instance without a marker. */
+  interruptedMs = Number.NEGATIVE_INFINITY;
   /** The store is serving, but receives no renewals. */
   readonly #silent = new Stopwatch();
   /** The agent is running or stopping, and can use the store. */
@@ -60,6 +62,8 @@ export class InstanceTruth {
     const hasStore = fleet.canUseStore(host.ip);
     const isAudible = hasStore && (host.agent === 'running' || host.agent === 'stopping');
     const couldTell = hasStore && this.#audible.ms >= RECONNECT_MS;
+    if (this.connected.ms >= 0 && this.connected.ms < RECONNECT_MS && host.agent !== 'running')
+      this.interruptedMs = nowMs();
     this.connected.update(hasStore && host.agent === 'running');
     this.hasMarker ||= this.connected.ms >= RECONNECT_MS;
     if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
