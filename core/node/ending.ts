@@ -70,18 +70,22 @@ export class Ending {
     if (life.phase === 'closing' && commits.finish()) this.#closeLog();
   }
 
-  /** Fails all pending requests. */
   failed(error: RosterError, contradiction: Contradiction | undefined): void {
-    const { world, proposals, changes, reads, leader, transfers, snapshots } = this.#parts;
+    const { world, snapshots } = this.#parts;
+    this.abandonRequests();
+    snapshots.close();
+    world.onFatal(error, contradiction);
+    if (this.#dones.length > 0) this.#closeLog();
+  }
+
+  abandonRequests(): void {
+    const { proposals, changes, reads, leader, transfers } = this.#parts;
     const stopped = rosterError('Stopped');
     leader.refuseAll(stopped);
     changes.refuseAll(stopped);
     proposals.refuseAll(stopped);
     reads.refuseAll(stopped);
     transfers.refuseAll(stopped);
-    snapshots.close();
-    world.onFatal(error, contradiction);
-    if (this.#dones.length > 0) this.#closeLog();
   }
 
   #closeLog(): void {

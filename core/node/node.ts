@@ -235,6 +235,11 @@ export class Node {
     this.#parts.idleWork.request();
   }
 
+  /** Fails all pending requests with Stopped. As after a timeout, a write may still be applied. */
+  abandonRequests(): void {
+    this.#parts.ending.abandonRequests();
+  }
+
   /**
    * Rejects new requests, waits until accepted ones complete or time out (keep calling `tick`), makes the state durable
    * and closes the log, then calls `done`. An error means that closing failed; no acknowledged write is lost.

@@ -1,6 +1,7 @@
 import { closeSync, existsSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { Client } from '../../client/client.ts';
 import { readMetric } from '../support/metrics.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../support/roster.ts';
 
@@ -136,6 +137,20 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     await leader(others);
     await lead.start();
     expect(await get(lead, `stop/${written - 1}`)).toBe('x');
+  });
+
+  it('do not wait for requests when they stop without a quorum', async () => {
+    const { lead, others } = await leader();
+    const client = new Client({ endpoints: [lead.endpoint], timeoutMs: 60_000, dialTimeoutMs: 60_000 });
+    onTestFinished(() => client.close());
+    await client.get('a');
+    await Promise.all(others.map((member) => member.kill()));
+    const write = client.put('abandoned', '').catch((error: unknown) => error);
+    // Calls on one connection arrive in order.
+    await client.status(lead.endpoint);
+    expect(await lead.terminate()).toBe(0);
+    await Promise.all([lead, ...others].map((member) => member.start()));
+    expect(await write).toMatchObject({ code: 'Stopped' });
   });
 
   it('continue when the leader is killed, and it catches up after its restart', async () => {

@@ -2,7 +2,9 @@
  * A running member. Start order: peers, node, clients. Stop order: transfer leadership, drain clients, node, peers,
  * storage.
  */
+
 import type { Node } from '../../../core/node/node.ts';
+import { NO_NODE } from '../../../core/raft/config.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { unhealthyReason } from '../../api/monitoring/probes.ts';
@@ -286,6 +288,8 @@ export class Server implements RunningServer {
     node.start();
     this.#ticker = setInterval(() => {
       this.#measurements.ticked(heartbeatMs, node.status().isLeader);
+      // Waiting for them would only prolong a restart of the whole cluster.
+      if (this.#stopping !== undefined && !this.#mayHaveQuorum()) node.abandonRequests();
       node.tick();
       machine.hub.tick();
     }, heartbeatMs);
@@ -394,6 +398,13 @@ export class Server implements RunningServer {
       },
       'serving clients',
     );
+  }
+
+  #mayHaveQuorum(): boolean {
+    if (this.#node.status().leader !== NO_NODE) return true;
+    const { machine, identity } = this.#storage;
+    const voters = machine.membership.members.filter(({ isLearner }) => !isLearner);
+    return 2 * voters.filter(({ ID }) => ID === identity.memberId || this.#peers.reaches(ID)).length > voters.length;
   }
 
   /** The other members to which there is a connection. */
