@@ -110,6 +110,7 @@ export class LastingStream<Req extends object, Res extends object> {
       }
       const error = await ended;
       forget();
+      if (signal.aborted) return error;
       // If the token expired in the meantime, the next attempt gets a new one.
       if (this.#endpoints.login.renewable(error, token)) {
         return otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: ${error.message}`, { cause: error });

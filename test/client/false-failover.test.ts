@@ -1,4 +1,5 @@
 /** Delays on the client's side must not make it leave a healthy member, because each new connection adds load. */
+
 import { once } from 'node:events';
 import { createServer as createHttp2Server, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -6,6 +7,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../client/client.ts';
 import { EndpointSet } from '../../client/endpoint-set.ts';
 import { Channel } from '../../client/grpc/channel.ts';
+import { LastingStream } from '../../client/lasting-stream.ts';
 import { LeaseKeeper } from '../../client/lease-keeper.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
@@ -66,6 +68,23 @@ it.each([
   onTestFinished(() => client.close());
   await expect(client.get('a')).rejects.toThrow('first');
   await expect(client.get('a')).rejects.toThrow(expected);
+});
+
+it('stays with its endpoint when it closes its last watch', async () => {
+  const first = serve(() => {});
+  const ports = [await listen(first), await listen(serve(() => {}))];
+  const endpoints = new EndpointSet(
+    ports.map((port) => `127.0.0.1:${port}`),
+    undefined,
+  );
+  onTestFinished(() => endpoints.close());
+  const used = await endpoints.connected(Date.now() + 60_000);
+  const stream = new LastingStream(endpoints, rpcs.watch, { opened() {}, message() {}, broken() {} }, {});
+  stream.start();
+  const [call] = await once(first, 'stream');
+  stream.stop();
+  await new Promise((resolve) => call.resume().once('close', resolve));
+  expect((await endpoints.connected(Date.now() + 60_000)).name).toBe(used.name);
 });
 
 /** The keeper's clock only moves when the test says so. */
