@@ -6,8 +6,8 @@
 
 /** So few clients do not delay each other. */
 export const RENEWALS_WITHOUT_GRACE = 100;
-/** The grace lasts while at least ten leases per second are renewed for the first time. */
-export const GRACE_MS_PER_RENEWAL = 100;
+/** The grace lasts while at least four leases per second are renewed for the first time. */
+export const GRACE_MS_PER_RENEWAL = 250;
 /** It ends at most this long after the last one. Clients back off for as long from a member with too many logins. */
 export const GRACE_LEAD_MS_MAX = 10_000;
 /** Limits how long a dead holder can keep a lease, such as a lock. */
@@ -21,8 +21,10 @@ export class ReconnectGrace {
 
   noteFirstRenewal(nowMs: number): void {
     if (++this.#renewals <= RENEWALS_WITHOUT_GRACE) return;
+    // Renewals arrive in bursts, so the first period starts with the full lead.
+    const creditMs = this.#renewals === RENEWALS_WITHOUT_GRACE + 1 ? GRACE_LEAD_MS_MAX : GRACE_MS_PER_RENEWAL;
     if (nowMs >= this.#untilMs) this.#sinceMs = nowMs;
-    this.#untilMs = Math.min(Math.max(this.#untilMs, nowMs) + GRACE_MS_PER_RENEWAL, nowMs + GRACE_LEAD_MS_MAX);
+    this.#untilMs = Math.min(Math.max(this.#untilMs, nowMs) + creditMs, nowMs + GRACE_LEAD_MS_MAX);
   }
 
   /** A lease that expired before the period began stays expired, because its revocation may be under way. */

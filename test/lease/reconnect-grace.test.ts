@@ -27,6 +27,14 @@ it('keeps the leases of a fleet that takes three TTLs to reconnect, and then exp
   expect(lessor.expired(10)).toEqual([901n]);
 });
 
+it('keeps the leases of a fleet that reconnects in bursts', () => {
+  const { clock, lessor } = newLeader(Array(303).fill(15));
+  for (let id = 1n; id <= 303n; id++) {
+    if (id === 1n || (id > 100n && id % 40n === 24n)) clock.ms += 9_000;
+    expect(lessor.renew(id)).toBe(15);
+  }
+});
+
 it('never expires a lease early or beyond the limit, and never revives one', () => {
   const count = 5 * RENEWALS_WITHOUT_GRACE;
   const ttls = Array.from({ length: count }, (_, index) => 1 + (index % 20));
