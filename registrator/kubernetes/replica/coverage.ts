@@ -4,6 +4,7 @@ import type { LastWrite } from './shared-state.ts';
 export class Coverage {
   /** Survives a restore, like the instances that readers hold. */
   #latest: LastWrite | undefined;
+  #highestRevision = 0;
   #isComplete = false;
   #isStoreBehind = false;
 
@@ -19,8 +20,10 @@ export class Coverage {
   /** A copy only moves forward, so one match with `ownDigest` lasts until the next write. */
   note(stored: LastWrite | undefined, ownDigest: string | undefined): void {
     const advanceMs = (stored?.writtenMs ?? 0) - (this.#latest?.writtenMs ?? 0);
+    const revision = stored?.revision ?? 0;
     // A restore sets revisions back, and the clock of a new leader may be behind.
-    const isNewer = advanceMs > 0 || (stored?.revision ?? 0) > (this.#latest?.revision ?? 0);
+    const isNewer = advanceMs > 0 || revision > this.#highestRevision;
+    this.#highestRevision = Math.max(this.#highestRevision, revision);
     this.#isStoreBehind = !isNewer && advanceMs < 0;
     if (isNewer) {
       this.#latest = stored;

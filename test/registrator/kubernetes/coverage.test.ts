@@ -16,6 +16,12 @@ it.each([
   expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, false]);
 });
 
+it('does not take a backup from before a rebuild for a write', () => {
+  const coverage = new Coverage();
+  for (const stored of [recordOf(5), { ...recordOf(6)!, revision: 1 }, recordOf(5)]) coverage.note(stored, '5');
+  expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, true]);
+});
+
 it('lets a replica lead with the copy that was last written, and never with an older one', () => {
   const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
     const coverage = new Coverage();
