@@ -106,6 +106,8 @@ export class LeaseKeeper {
   readonly #stream: LastingStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #clock: { nowMs(): number };
   readonly #leases = new Map<bigint, Lease>();
+  /** When the first renewal after the latest response was sent. */
+  #silentSince = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -148,6 +150,8 @@ export class LeaseKeeper {
     const lease = new Lease(this, id, ttlSeconds, sentAt, hooks);
     this.#leases.set(id, lease);
     this.#stream.start();
+    // After a slow grant, or on a stream that may be dead, the usual schedule would leave little time to recover.
+    if (this.nowMs() >= Math.min(lease.renewAt, this.#silentSince + SILENCE_MS_MIN)) this.#renew(lease);
     this.#tickIn(0);
     return lease;
   }
@@ -178,9 +182,11 @@ export class LeaseKeeper {
     const now = this.nowMs();
     lease.renewAt = now + lease.renewalMs;
     lease.unansweredSince = this.#stream.send({ ID: lease.id }) ? now : undefined;
+    this.#silentSince = Math.min(this.#silentSince, now);
   }
 
   #answered(response: LeaseKeepAliveResponse): void {
+    this.#silentSince = Number.POSITIVE_INFINITY;
     const lease = this.#leases.get(response.ID);
     if (lease === undefined) return;
     if (response.TTL <= 0) {

@@ -89,14 +89,14 @@ it('stays with its endpoint when it closes its last watch', async () => {
 
 /** The keeper's clock only moves when the test says so. */
 async function startKeeper(onRenewal = (_count: number): void => {}) {
-  const state = { nowMs: 0, streams: 0, renewed: [] as bigint[] };
+  const state = { nowMs: 0, streams: 0, isSilent: false, renewed: [] as bigint[] };
   const { request, response } = rpcs.leaseKeepAlive;
   const server = serve((stream) => {
     state.streams++;
     stream.respond(GRPC);
     const message = (bytes: Uint8Array, start: number, end: number): boolean => {
       const { ID } = decode(request, bytes.subarray(start, end));
-      stream.write(addPrefix(encode(response, { ID, TTL: 15 })));
+      if (!state.isSilent) stream.write(addPrefix(encode(response, { ID, TTL: 15 })));
       onRenewal(state.renewed.push(ID));
       return true;
     };
@@ -132,4 +132,15 @@ it('renews the leases that are nearly due together with one that is', async () =
   keeper.keep(3n, 15, 2_000);
   state.nowMs = 5_000;
   await expect.poll(() => state.renewed.toSorted()).toEqual([1n, 1n, 3n]);
+});
+
+it('replaces a stream that was already silent within one renewal interval of a grant', async () => {
+  const { keeper, state } = await startKeeper();
+  state.isSilent = true;
+  keeper.keep(1n, 3_600);
+  await expect.poll(() => state.renewed).toHaveLength(1);
+  state.nowMs = 2_000;
+  keeper.keep(2n, 15);
+  state.nowMs = 7_000;
+  await expect.poll(() => state.streams).toBe(2);
 });
