@@ -1,4 +1,4 @@
-/** What the outputs should say about each instance, derived only from the faults that were injected. */
+/** What the outputs should say about each instance, derived from the faults that were injected. */
 import { nowMs } from '../platform/scheduler.ts';
 import type { Fleet } from '../system/fleet.ts';
 import type { Host } from '../system/host.ts';
@@ -42,8 +42,9 @@ export class InstanceTruth {
   readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
   /** When a restore last brought it back without a marker, or it lost the marker before readers had seen it. */
   restoredUnmarkedMs = Number.NEGATIVE_INFINITY;
-  /** When its agent last stopped so soon after connecting that it may have written the instance without a marker. */
+  /** When its agent last stopped between connecting and writing its marker. */
   interruptedMs = Number.NEGATIVE_INFINITY;
+  #awaitsMarker = false;
   /** The store is serving, but receives no renewals. */
   readonly #silent = new Stopwatch();
   /** The agent is running or stopping, and can use the store. */
@@ -62,8 +63,7 @@ export class InstanceTruth {
     const hasStore = fleet.canUseStore(host.ip);
     const isAudible = hasStore && (host.agent === 'running' || host.agent === 'stopping');
     const couldTell = hasStore && this.#audible.ms >= RECONNECT_MS;
-    if (this.connected.ms >= 0 && this.connected.ms < RECONNECT_MS && host.agent !== 'running')
-      this.interruptedMs = nowMs();
+    if (this.#awaitsMarker && host.agent !== 'running') this.interruptedMs = nowMs();
     this.connected.update(hasStore && host.agent === 'running');
     this.hasMarker ||= this.connected.ms >= RECONNECT_MS;
     if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
@@ -81,6 +81,11 @@ export class InstanceTruth {
       removal.dueMs ??= this.#findDue(removal, couldTell);
     }
     this.usable.update(this.removals.size === 0);
+    this.#awaitsMarker =
+      this.connected.ms >= 0 &&
+      this.connected.ms < RECONNECT_MS &&
+      this.removals.size === 0 &&
+      fleet.store.get(`/_roster/holds/instances/${instance.fullName}`) === undefined;
   }
 
   deleteMarker(): void {
