@@ -205,7 +205,7 @@ export class LeaseKeeper {
   #tick(): void {
     const now = this.nowMs();
     let next = now + CHECK_MS;
-    const isSending = [...this.#leases.values()].some(({ renewAt }) => now >= renewAt);
+    const isSending = this.#isAnyDue(now);
     for (const lease of this.#leases.values()) {
       if (now >= lease.lostAt) lease.becomeOverdue();
       if (lease.isGivenUp) continue;
@@ -214,6 +214,11 @@ export class LeaseKeeper {
       next = Math.min(next, lease.lostAt, lease.renewAt);
     }
     if (this.#leases.size > 0) this.#tickIn(next - now);
+  }
+
+  #isAnyDue(now: number): boolean {
+    for (const { renewAt } of this.#leases.values()) if (now >= renewAt) return true;
+    return false;
   }
 
   #tickIn(ms: number): void {
