@@ -9,7 +9,7 @@ import { Vacancies } from './vacancies.ts';
 export const EXPIRY_WINDOW_MS = 60_000;
 /** Expiries this close together are treated as if they had arrived in one batch. */
 const SIMULTANEOUS_MS = 500;
-/** Renewals are not synchronized, so the expiries of one outage are up to this far apart. */
+/** The expiries of one outage are up to a third of a TTL apart. Readers do not know TTLs; this covers up to 30 s. */
 const SAME_OUTAGE_MS = 10_000;
 /** Fewer unmarked instances often stop together on purpose, as in a restart. */
 const GUARDED_MIN = 3;

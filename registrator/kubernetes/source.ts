@@ -35,7 +35,7 @@ export class KubernetesSource implements Source {
   readonly #services: Reflector<KubeService>;
   readonly #slices: Reflector<KubeSlice>;
   readonly #nodes: Reflector<KubeNode>;
-  /** By `<namespace>/<name>` of the Service, like the next four. */
+  /** By `<namespace>/<name>` of the Service, as are the collections below. */
   readonly #namedPorts = new Map<string, NamedPorts>();
   readonly #slicesByService = new SetIndex<KubeSlice>();
   readonly #lastValid = new Map<string, KubeService['annotations']>();
