@@ -441,6 +441,14 @@ describe('streaming calls', () => {
     r.handler.endStreams(rosterError('Stopped'));
   });
 
+  it('are rejected if they arrive after endStreams(), because they would delay the shutdown', async () => {
+    const r = await rig();
+    r.handler.endStreams(rosterError('Stopped'));
+    await r.client.send(begin(1, WATCH), put(3));
+    expect(r.status(1)).toBe('14 etcdserver: server stopped');
+    expect({ streams: r.streams.length, unary: r.unary.length }).toEqual({ streams: 0, unary: 1 });
+  });
+
   it('are cancelled once the method has returned when they ended before', async () => {
     const r = await rig();
     r.onOpen = () => r.handler.endStreams(rosterError('Stopped'));

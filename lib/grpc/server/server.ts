@@ -39,7 +39,7 @@ export interface GrpcHandler {
   (stream: Http2Stream): void;
   /** Totals since the start. */
   readonly traffic: Readonly<Traffic>;
-  /** Ends every streaming call with `error`. Needed for a shutdown, because these calls do not end by themselves. */
+  /** Ends all current and future streaming calls with `error`. For a shutdown, because they do not end by themselves. */
   endStreams(error: RosterError): void;
 }
 
@@ -54,6 +54,7 @@ export function isGrpc(headers: RequestHeaders): boolean {
 export function grpcHandler(methods: readonly Method[], options: GrpcOptions): GrpcHandler {
   const router = new Router(methods);
   const streaming = new Set<StreamCall>();
+  let shutdownError: RosterError | undefined;
   const environment: CallEnvironment = {
     maxRequestBytes: options.maxRequestBytes,
     memory: new AssemblyMemory(options.assemblyBytesMax ?? ASSEMBLY_BYTES_MAX),
@@ -76,6 +77,10 @@ export function grpcHandler(methods: readonly Method[], options: GrpcOptions): G
       stream.sendHeaders(trailersOnly(GrpcStatus.UNIMPLEMENTED, router.explain(headers.path)), true);
       return;
     }
+    if (shutdownError !== undefined && method.kind !== 'unary') {
+      stream.sendHeaders(trailersOnly(shutdownError.status, shutdownError.message), true);
+      return;
+    }
     const call: Call =
       method.kind === 'unary'
         ? new UnaryCall(environment, stream, method)
@@ -85,6 +90,7 @@ export function grpcHandler(methods: readonly Method[], options: GrpcOptions): G
     if (call instanceof StreamCall) call.start();
   };
   const endStreams = (error: RosterError): void => {
+    shutdownError = error;
     for (const call of [...streaming]) call.fail(error.status, error.message);
   };
   return Object.assign(serve, { endStreams, traffic: environment.traffic });
