@@ -1,11 +1,11 @@
 /** Waits that outlast an unreachable store, until a signal ends them. */
-import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
+import { GrpcStatus, isTransient, otherError, RosterError } from '../core/errors.ts';
 import { Backoff, onAbort, sleep } from '../lib/host/wait.ts';
 import type { CallOptions } from './api.ts';
 
 /**
- * Repeats a call while no server can answer. Only for calls that may be repeated. `onUnreachable` gets the reason of
- * each failure.
+ * Repeats a call while the store is unreachable or overloaded. Only for calls that may be repeated. `onUnreachable`
+ * gets the reason of each failure.
  */
 export async function untilAnswered<T>(
   signal: AbortSignal,
@@ -18,7 +18,7 @@ export async function untilAnswered<T>(
       return await call();
     } catch (error) {
       if (signal.aborted) throw reasonOf(signal);
-      if (!(error instanceof RosterError) || error.kind !== 'unreachable') throw error;
+      if (!(error instanceof RosterError) || !isTransient(error)) throw error;
       onUnreachable?.(error);
       await sleep(backoff.next(), signal);
       if (signal.aborted) throw reasonOf(signal);

@@ -134,6 +134,16 @@ export class RosterError extends Error {
   }
 }
 
+/** Whether the request may succeed later as it is: the store is unreachable or overloaded. */
+export function isTransient(error: RosterError): boolean {
+  return error.kind === 'unreachable' || error.code === 'RequestTooManyRequests';
+}
+
+/** Whether the store has rejected the request for a reason other than overload. */
+export function isPermanent(error: RosterError): boolean {
+  return error.kind === 'refused' && !isTransient(error);
+}
+
 /** The error `code` of the table, with etcd's message. */
 export function rosterError(code: ErrorCode): RosterError {
   const [status, text] = TABLE[code];

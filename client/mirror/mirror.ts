@@ -3,7 +3,7 @@
  * {@link FreshnessTracker} whether its data is current.
  */
 
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, isTransient, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
@@ -40,7 +40,7 @@ export interface TailOptions {
   readonly tracker: FreshnessTracker;
   /** Identifies the range to the tracker. */
   readonly source?: unknown;
-  /** Whether to throw a rejection by the store instead of retrying it. An unreachable store is always retried. */
+  /** Whether to throw a rejection by the store instead of retrying it. Outages and overload are always retried. */
   readonly isFatal?: (error: RosterError) => boolean;
   /**
    * For readers that also work without the permission: a denial is no failure unless the range was readable before.
@@ -229,7 +229,7 @@ async function pauseAfter(error: unknown, backoff: Backoff, options: TailOptions
     return sleep(onDenied(error), signal);
   }
   tracker.fail(source, error);
-  if (error.kind !== 'unreachable' && isFatal?.(error)) throw error;
+  if (!isTransient(error) && isFatal?.(error)) throw error;
   onError?.(error);
   await sleep(backoff.next(), signal);
 }

@@ -3,7 +3,7 @@
  * says which keys it wants.
  */
 import { EventEmitter } from 'node:events';
-import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, isTransient, otherError, RosterError } from '../../core/errors.ts';
 import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
 import type { CallOptions, EtcdClient, WatchOptions } from '../api.ts';
 import { keyBytes } from '../key.ts';
@@ -90,8 +90,8 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
   }
 
   /**
-   * Resolves when the store has the keys, or is unreachable: they are written when it is back. Closes and rejects if the
-   * store rejects them.
+   * Resolves when the store has the keys, or is unreachable or overloaded: they are written when it recovers. Closes and
+   * rejects if the store rejects them.
    */
   async start(): Promise<this> {
     try {
@@ -137,7 +137,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     if (this.#stop.signal.aborted)
       throw otherError(GrpcStatus.CANCELLED, `cannot register ${this.title}: the registration was closed`);
     const problem = this.#problem;
-    if (problem !== undefined && !(problem instanceof RosterError && problem.kind === 'unreachable')) throw problem;
+    if (problem !== undefined && !(problem instanceof RosterError && isTransient(problem))) throw problem;
   }
 
   /** Called after every failed attempt. `previous` is undefined for the first failure in a row. */
@@ -148,7 +148,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
       if (this.#stop.signal.aborted) return;
       const hasListener = (this as EventEmitter).emit('problem', problem);
       // One line per outage is enough.
-      if (!hasListener && previous === undefined) process.emitWarning(problem.message, 'RosterWarning');
+      if (!hasListener && previous === undefined) process.emitWarning(`${problem.message}; retrying`, 'RosterWarning');
     });
   }
 
@@ -251,7 +251,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
 
   #fail(cause: Error): void {
     const previous = this.#problem;
-    const text = `cannot register ${this.title}: ${cause.message}; retrying`;
+    const text = `cannot register ${this.title}: ${cause.message}`;
     this.#isPresent = false;
     this.#problem =
       cause instanceof RosterError

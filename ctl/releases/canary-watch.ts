@@ -1,5 +1,5 @@
 /** Polls everything that decides on a canary, until it has passed or failed. */
-import { RosterError } from '../../core/errors.ts';
+import { isTransient, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { runCommand } from '../../lib/host/command.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -71,7 +71,7 @@ export class CanaryWatch {
 
   /** Time without observations does not count as healthy. */
   #noteError(error: unknown): undefined {
-    if (!(error instanceof RosterError) || error.kind !== 'unreachable') throw error;
+    if (!(error instanceof RosterError) || !isTransient(error)) throw error;
     const { lost, release } = this.#canary;
     if (lost.aborted) {
       throw new CommandError(

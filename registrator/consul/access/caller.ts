@@ -47,6 +47,7 @@ export class Caller {
       await this.#client.txn({ compare, success }, options);
       return true;
     } catch (error) {
+      // Includes "too many requests", which is also the response to repeated wrong passwords.
       if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
       if (error.status === GrpcStatus.PERMISSION_DENIED) return false;
       throw new Refusal(403, `ACL not found: ${error.message}`);

@@ -3,7 +3,7 @@
  * is critical or removed. A restarted agent adopts its sessions from the store.
  */
 import type { Client } from '../../../client/client.ts';
-import { RosterError } from '../../../core/errors.ts';
+import { isPermanent, RosterError } from '../../../core/errors.ts';
 import { aborted, Backoff, sleep } from '../../../lib/host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
@@ -156,7 +156,7 @@ export class LocalSessions {
       if (!signal.aborted) await request();
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      if (error.kind === 'refused') onDamaged({ key: sessionKey(id) }, `cannot ${action}: ${error.message}`);
+      if (isPermanent(error)) onDamaged({ key: sessionKey(id) }, `cannot ${action}: ${error.message}`);
     }
   }
 }

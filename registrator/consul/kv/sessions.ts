@@ -7,7 +7,7 @@ import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshne
 import { mirror } from '../../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../../client/mirror/report.ts';
 import { absent, put } from '../../../client/txn.ts';
-import { RosterError } from '../../../core/errors.ts';
+import { isPermanent, RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
@@ -131,7 +131,7 @@ export class Sessions {
         await this.#store.endLock(key, node);
       } catch (error) {
         // For example, a record can name a key outside the agent's permissions. The other locks must still end.
-        if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+        if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
         this.#onDamaged({ key: keyBytes(stateKey(key)) }, `cannot release the lock: ${error.message}`);
       }
     }
