@@ -22,11 +22,10 @@ const CHANGE_INTERVAL_MS = 300;
 const ROLLING_SHARE = 0.02;
 /** Long enough for a lease to expire. */
 const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
-const TIMED_HASHES = 10;
 
 export const PHASES: Readonly<Record<string, (site: Site, windowMs: number) => Promise<Outcome>>> = {
   async start(site, windowMs) {
-    const hashSeconds = site.plan.auth === 'certificate' ? undefined : timeHash() * site.plan.agents;
+    const hashSeconds = site.plan.auth === 'certificate' ? undefined : await timeHashes(site.plan.agents);
     const outcome = await recover(site, windowMs, async () => {
       await site.shards.ask('start', Math.ceil(site.plan.starting / site.shards.pids.length));
       await site.settle(0);
@@ -103,12 +102,14 @@ async function recover(site: Site, windowMs: number, work: () => Promise<void>):
   return { ...figures, seconds, windowMs: Math.max(windowMs, seconds * 1_000 + PAST_TTL_MS) };
 }
 
-/** Returns the seconds of the fastest of several. */
-function timeHash(): number {
-  const times = Array.from({ length: TIMED_HASHES }, () => {
+/** Returns seconds. Yields between hashes, so that this process keeps its connections. */
+async function timeHashes(count: number): Promise<number> {
+  let totalMs = 0;
+  for (let i = 0; i < count; i++) {
     const startMs = performance.now();
     hashPassword();
-    return performance.now() - startMs;
-  });
-  return Math.min(...times) / 1_000;
+    totalMs += performance.now() - startMs;
+    await sleep(0);
+  }
+  return totalMs / 1_000;
 }
