@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { RosterError } from '../../core/errors.ts';
+import type { UnaryMethod } from '../../lib/grpc/call/service.ts';
+import { authenticate } from '../../server/api/rpc/login.ts';
 import {
   FAILURE_INTERVAL_MS,
   FAILURES_AT_ONCE_MAX,
@@ -82,6 +84,21 @@ describe('concurrent logins', () => {
     const within = (remainingMs: number, user: number) =>
       logIn(on, `${user}`, '', undefined, { remainingMs, onCancel() {} });
     expect(await Promise.all([1, 1, 1, 600_000].map(within))).toEqual([false, false, 'RequestTooManyRequests', false]);
+  });
+
+  it('cost no round trip to the leader while the queue is full', async () => {
+    const on = made(1);
+    const [linearizableRead, done] = [vi.fn(), vi.fn()];
+    const context = { node: { linearizableRead }, machine: { auth: { enabled: true } }, security: { passwords: on } };
+    const method = authenticate(context as never) as UnaryMethod;
+    const attempt = () => method.handle({} as never, { name: 'b', password: '' }, done);
+    const queued = logIn(on, 'a', '');
+    attempt();
+    expect(done.mock.calls).toMatchObject([[{ code: 'RequestTooManyRequests' }]]);
+    expect(linearizableRead).not.toHaveBeenCalled();
+    await queued;
+    attempt();
+    expect(linearizableRead).toHaveBeenCalledOnce();
   });
 });
 

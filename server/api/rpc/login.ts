@@ -14,12 +14,17 @@ import { header, type RpcContext } from './context.ts';
 export const TOKEN_TRIES_MAX = 8;
 
 export function authenticate(context: RpcContext): Method {
-  return unary(rpcs.authenticate, (call, { name, password }, done) =>
+  return unary(rpcs.authenticate, (call, { name, password }, done) => {
+    // In a login storm most attempts end here, without a round trip to the leader.
+    if (context.machine.auth.enabled && context.security.passwords.isOverloaded(call)) {
+      done(rosterError('RequestTooManyRequests'));
+      return;
+    }
     context.node.linearizableRead((error) => {
       if (error === undefined) checkPassword(context, call, name, password, done);
       else done(error);
-    }),
-  );
+    });
+  });
 }
 
 function checkPassword(

@@ -56,6 +56,8 @@ export interface Passwords {
     caller?: PasswordCaller,
     user?: string,
   ): void;
+  /** Whether another hash like the queued ones would be rejected with RequestTooManyRequests. */
+  isOverloaded(caller: PasswordCaller): boolean;
   close(): Promise<void>;
 }
 
@@ -145,6 +147,11 @@ export class WorkerPasswords implements Passwords {
       caller,
       user === undefined ? undefined : JSON.stringify([user, wanted, password]),
     );
+  }
+
+  isOverloaded({ remainingMs }: PasswordCaller): boolean {
+    const [oldest] = this.#pending.values();
+    return oldest !== undefined && !this.#hasRoom(oldest.rounds, remainingMs);
   }
 
   async close(): Promise<void> {
