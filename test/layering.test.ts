@@ -56,6 +56,8 @@ const allowed: Record<string, readonly string[]> = {
   // The machine that a program runs on.
   'lib/host': ['core/util', 'core/errors.ts'],
   'lib/host/docker': ['lib/host'],
+  // Runs, signals and stops child processes.
+  'lib/process': ['lib/host'],
   // Flags, environment variables and connection settings of all programs.
   'lib/flags': ['lib/host', 'core/util'],
   // The HTTP listener of the agent and the renderer.
@@ -324,6 +326,7 @@ const allowed: Record<string, readonly string[]> = {
     'model',
     'lib/text',
     'lib/host',
+    'lib/process',
     'lib/http',
     'core/rpc',
     'core/wire',
@@ -340,6 +343,7 @@ const allowed: Record<string, readonly string[]> = {
     'lib/formats',
     'lib/go-template',
     'lib/host',
+    'lib/process',
     'lib/http',
     'lib/grpc',
     'core/rpc',
@@ -363,7 +367,7 @@ const allowed: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
-  'confd/reload': ['confd/events.ts', 'lib/host'],
+  'confd/reload': ['confd/events.ts', 'lib/host', 'lib/process'],
   'confd/resources': [
     'confd/reload',
     'confd/templates',
@@ -371,9 +375,10 @@ const allowed: Record<string, readonly string[]> = {
     'lib/flags',
     'lib/formats',
     'lib/host',
+    'lib/process',
     'core/util',
   ],
-  'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host'],
+  'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host', 'lib/process'],
   'confd/render': [
     'confd/events.ts',
     'confd/targets',
@@ -387,6 +392,7 @@ const allowed: Record<string, readonly string[]> = {
     'client/sealed',
     'model',
     'lib/host',
+    'lib/process',
   ],
   'confd/program': [
     'confd',

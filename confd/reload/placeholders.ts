@@ -1,5 +1,5 @@
 /** Writes file names into the places that a command has for them, so that each arrives as one text, whatever it contains. */
-import type { Command } from '../../lib/host/command.ts';
+import type { Command } from '../../lib/process/command.ts';
 import { judgeWords, type Piece, ShellScript, Slot } from './shell-script.ts';
 
 const PLACEHOLDER = /(\{\{\s*\.?(?:src|dest)\s*\}\})/;

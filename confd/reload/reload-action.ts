@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
-import { type Command, type CommandResult, commandText, runCommand } from '../../lib/host/command.ts';
+import { type Command, type CommandResult, commandText, runCommand } from '../../lib/process/command.ts';
 import { engineAddress } from '../../lib/host/docker/engine.ts';
 import { locateEngine } from '../../lib/host/docker/locate.ts';
 import { messageOf } from '../../lib/host/log.ts';

@@ -1,6 +1,6 @@
 /** Runs one reload: its action, then the probes of all affected resources. */
 
-import { type Command, type CommandResult, commandText, failureText, runCommand } from '../../lib/host/command.ts';
+import { type Command, type CommandResult, commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
 import type { RendererHooks } from '../events.ts';

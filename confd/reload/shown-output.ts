@@ -2,7 +2,7 @@
  * A renderer with a key file does not repeat what commands and services say. They quote files in any form, also the files
  * of other resources and earlier versions.
  */
-import type { CommandResult } from '../../lib/host/command.ts';
+import type { CommandResult } from '../../lib/process/command.ts';
 
 export interface Secrecy {
   /** Whether any target may have an opened secret. */

@@ -3,9 +3,9 @@
  * and restarts it when it exits. The child writes to the output of the renderer.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { type Command, type CommandResult, commandText } from '../../lib/host/command.ts';
+import { type Command, type CommandResult, commandText } from '../../lib/process/command.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
-import { killGroup, noteEnded, noteStarted } from '../../lib/host/process-groups.ts';
+import { killGroup, noteEnded, noteStarted } from '../../lib/process/process-groups.ts';
 
 /**
  * Delay before a child that has exited is restarted; doubles from the minimum to the maximum. It starts again from the

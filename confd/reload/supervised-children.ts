@@ -2,7 +2,7 @@
  * The child processes of `exec_cmd`. They outlive a renderer that is replaced because the settings were reloaded: the next
  * one takes over those that it has a resource for, without a restart.
  */
-import type { Command } from '../../lib/host/command.ts';
+import type { Command } from '../../lib/process/command.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { SupervisedChild } from './supervised-child.ts';
 

@@ -10,7 +10,7 @@ import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { describeStale } from '../../client/mirror/report.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { collectOrphans } from '../../lib/host/orphans.ts';
+import { collectOrphans } from '../../lib/process/orphans.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';

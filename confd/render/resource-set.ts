@@ -3,7 +3,7 @@
  * one that was last accepted stays in use. reload-group.ts decides when to render, and reloader.ts when to reload.
  */
 
-import { commandText, failureText, runCommand } from '../../lib/host/command.ts';
+import { commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';

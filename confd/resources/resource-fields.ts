@@ -2,7 +2,7 @@
 import { constants } from 'node:os';
 import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
-import type { Command } from '../../lib/host/command.ts';
+import type { Command } from '../../lib/process/command.ts';
 import { groupId, userId } from './owner.ts';
 
 /** Limit on the number of backups. */

@@ -4,7 +4,7 @@ import type { z } from 'zod';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { type Format, formatOf } from '../../lib/formats/format-of.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
-import type { Command } from '../../lib/host/command.ts';
+import type { Command } from '../../lib/process/command.ts';
 import { selectedVariables } from '../keys/backends/environment.ts';
 import { effectivePrefix, inScope, normalPath, type PrefixMode } from '../keys/scope.ts';
 import { fillCommand } from '../reload/placeholders.ts';

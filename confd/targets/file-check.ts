@@ -4,7 +4,7 @@ import type { Format } from '../../lib/formats/format-of.ts';
 import { parseJson } from '../../lib/formats/json.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
-import { commandText, failureText, runCommand } from '../../lib/host/command.ts';
+import { commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { fillCommand } from '../reload/placeholders.ts';
 import { type Secrecy, shownResult } from '../reload/shown-output.ts';

@@ -1,7 +1,7 @@
 /** Polls everything that decides on a canary, until it has passed or failed. */
 import { isTransient, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { runCommand } from '../../lib/host/command.ts';
+import { runCommand } from '../../lib/process/command.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { loadCanaryChanges } from '../../model/releases/assignment.ts';
 import { type CanaryFault, CanaryMonitor } from '../../model/releases/canary-monitor.ts';

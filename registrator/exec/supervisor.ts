@@ -4,7 +4,7 @@
  */
 import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { collectOrphans } from '../../lib/host/orphans.ts';
+import { collectOrphans } from '../../lib/process/orphans.ts';
 import { exitCodeOf, type Signals } from '../../lib/host/stop-requests.ts';
 import type { CommandConfig } from './command-config.ts';
 import { ProcessGroup } from './process-group.ts';

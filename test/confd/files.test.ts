@@ -16,7 +16,7 @@ import { STALE_STAGE_MS, StaleStages } from '../../confd/targets/stale-stages.ts
 import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../confd/targets/target.ts';
 import { TemplateCache } from '../../confd/templates/template-cache.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { OUTPUT_BYTES_MAX, runCommand } from '../../lib/host/command.ts';
+import { OUTPUT_BYTES_MAX, runCommand } from '../../lib/process/command.ts';
 
 let folder: string;
 beforeEach(async () => {

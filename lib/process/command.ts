@@ -3,7 +3,7 @@
  * process group, a timeout and a limit on its output.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { messageOf } from './log.ts';
+import { messageOf } from '../host/log.ts';
 import { killGroup, noteEnded, noteStarted } from './process-groups.ts';
 
 export type Command = string | readonly string[];

@@ -3,7 +3,7 @@
  * Node.js reaps only its own children, so this module calls libc's waitpid through koffi.
  */
 import { readdir, readFile } from 'node:fs/promises';
-import type { Logger } from './log.ts';
+import type { Logger } from '../host/log.ts';
 
 /** Pause before a zombie counts as an orphan. Node.js reaps its own children much sooner. */
 const SETTLE_MS = 50;

@@ -1,0 +1,59 @@
+/** Reads Linux's process table from /proc. On other systems, the table is empty. */
+import { readdirSync, readFileSync } from 'node:fs';
+
+export interface ProcessInfo {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  /** The foreground process group of its controlling terminal; undefined without a terminal. */
+  readonly foregroundGroup: number | undefined;
+  /** In clock ticks since boot. Distinguishes processes that reuse a PID. */
+  readonly startTime: number;
+  /** The process has exited, and its parent has not reaped it yet. */
+  readonly isZombie: boolean;
+}
+
+/** Returns '' if the process is gone or the file is unreadable. */
+export function readProcFile(pid: number, name: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/${name}`, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+export function readProcess(pid: number): ProcessInfo | undefined {
+  const stat = readProcFile(pid, 'stat');
+  if (stat === '') return undefined;
+  // See proc_pid_stat(5). The name, in parentheses, may contain any character.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const field = (number: number): number => Number(fields[number - 3]);
+  return {
+    pid,
+    parent: field(4),
+    group: field(5),
+    foregroundGroup: field(7) === 0 ? undefined : field(8),
+    startTime: field(22),
+    // A process whose main thread has exited also has this state.
+    isZombie: fields[0] === 'Z' && field(20) <= 1,
+  };
+}
+
+/** Reads one file per process, so poll with {@link isRunning} instead. */
+export function listProcesses(): ProcessInfo[] {
+  try {
+    return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && readProcess(Number(name))) || []);
+  } catch {
+    return [];
+  }
+}
+
+export function isRunning({ pid, startTime }: ProcessInfo): boolean {
+  const current = readProcess(pid);
+  return current?.startTime === startTime && !current.isZombie;
+}
+
+/** The arguments of a process, or the title that it has set. */
+export function readArguments(pid: number): string[] {
+  return readProcFile(pid, 'cmdline').replace(/\0+$/, '').split('\0');
+}
