@@ -1,7 +1,14 @@
 /** The command line of `roster exec`, which configures a command without loading the agent. */
 import { hostname } from 'node:os';
 import { Command } from 'commander';
-import { addConfigFlags, type ConfigFlags, killAfterOption, openConfig } from './command/config-flags.ts';
+import type { SignalScope } from '../lib/process/signal-routing.ts';
+import {
+  addConfigFlags,
+  type ConfigFlags,
+  killAfterOption,
+  openConfig,
+  signalScopeOption,
+} from './command/config-flags.ts';
 import {
   addLogFlags,
   type CliContext,
@@ -24,7 +31,7 @@ To also register the command as a service, use roster registrator exec --config.
 Example:
   $ roster exec --config /config/shared/ /config/web/ -- python3 app.py`;
 
-type Flags = ConfigFlags & StoreFlags & LogFlags & { killAfter?: number };
+type Flags = ConfigFlags & StoreFlags & LogFlags & { killAfter?: number; signalScope: SignalScope };
 
 /** Resolves with the exit status. */
 export async function runExecCli(argv: readonly string[], context: CliContext = {}): Promise<number> {
@@ -35,7 +42,9 @@ export async function runExecCli(argv: readonly string[], context: CliContext = 
     .passThroughOptions()
     .addHelpText('after', HELP);
   quiet(command, context);
-  addLogFlags(addStoreFlags(addConfigFlags(command, 'the hostname'), { redis: false })).addOption(killAfterOption());
+  addLogFlags(addStoreFlags(addConfigFlags(command, 'the hostname'), { redis: false }))
+    .addOption(killAfterOption())
+    .addOption(signalScopeOption());
   try {
     command.parse(argv, { from: 'user' });
     return await run(command.args, command.opts<Flags>(), context);
@@ -47,7 +56,7 @@ export async function runExecCli(argv: readonly string[], context: CliContext = 
 async function run([file, ...args]: readonly string[], flags: Flags, context: CliContext): Promise<number> {
   if (flags.config === undefined) throw new UsageError('--config is required');
   if (!file) throw new UsageError('missing command: put it after --, as in roster exec --config /config/web/ -- env');
-  const { env = process.env, signals = process, stdio, onReady: onConfigured } = context;
+  const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;
   const log = makeLog(context, flags);
   const client = openStore(storeSettings(flags, env, log), 'exec');
   try {
@@ -57,9 +66,11 @@ async function run([file, ...args]: readonly string[], flags: Flags, context: Cl
       command,
       config,
       killAfterMs: flags.killAfter,
+      signalScope: flags.signalScope,
       log,
       signals,
       stdio,
+      descriptors,
       onConfigured,
     }).run();
   } finally {

@@ -7,6 +7,7 @@ import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 /** `roster`: runs a command. Handles what concerns the process: signals, exit codes and fatal errors. */
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
+import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
 import type { CliContext } from '../registrator/cli.ts';
 import { AuditLog } from './config/audit-log.ts';
 import { createLogger, type Logger } from './config/log.ts';
@@ -125,6 +126,7 @@ async function runWithOwnSignals(
   args: string[],
   load: () => Promise<(args: string[], context: CliContext) => Promise<number>>,
 ): Promise<number> {
+  const descriptors = listInheritedDescriptors();
   const started = endAtSignals();
   const run = await load();
   const manager = await connectServiceManager();
@@ -137,7 +139,7 @@ async function runWithOwnSignals(
   };
   for (const name of STOP_SIGNALS) process.on(name, stopping);
   const onHandedOver = (): void => void setTimeout(() => process.exit(0), HANDOVER_EXIT_MS).unref();
-  return run(args, { onReady: () => manager.ready(), onHandedOver, openLog: createLogger });
+  return run(args, { onReady: () => manager.ready(), onHandedOver, descriptors, openLog: createLogger });
 }
 
 function say(text: string): number {

@@ -312,7 +312,7 @@ const allowed: Record<string, readonly string[]> = {
     'lib/flags',
     'core',
   ],
-  'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'lib/host', 'core'],
+  'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'lib/host', 'lib/process', 'core'],
 
   // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
   ctl: [

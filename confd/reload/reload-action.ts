@@ -5,19 +5,20 @@
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
-import { type Command, type CommandResult, commandText, runCommand } from '../../lib/process/command.ts';
 import { engineAddress } from '../../lib/host/docker/engine.ts';
 import { locateEngine } from '../../lib/host/docker/locate.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { pemOptions } from '../../lib/host/pem.ts';
+import { type Command, type CommandResult, commandText, runCommand } from '../../lib/process/command.ts';
 import { fillCommand } from './placeholders.ts';
+import type { ChildSpec } from './supervised-child.ts';
 
 export type ReloadAction =
   | { readonly kind: 'command'; readonly command: Command }
   | { readonly kind: 'process'; readonly pidFile: string; readonly signal: NodeJS.Signals }
   | { readonly kind: 'container'; readonly name: string; readonly signal: NodeJS.Signals }
   | { readonly kind: 'http'; readonly url: string }
-  | { readonly kind: 'child'; readonly command: Command; readonly signal: NodeJS.Signals | undefined };
+  | ({ readonly kind: 'child' } & ChildSpec);
 
 /** Limit on the part of a response kept for the log. */
 const ANSWER_BYTES_MAX = 1_024;

@@ -71,7 +71,7 @@ export class Reloader {
     this.#members = members;
     this.#onDue = onDue;
     if (action?.kind !== 'child') return;
-    this.#child = settings.children.take(action.command, action.signal, settings.log);
+    this.#child = settings.children.take(action, settings.log);
     this.#child.onCrash = (outcome) => settings.onCrash(members, outcome);
   }
 

@@ -2,10 +2,13 @@
  * Runs a service as a child process (`exec_cmd`). Starts it when its files exist, signals or restarts it for a reload,
  * and restarts it when it exits. The child writes to the output of the renderer.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import type { StdioOptions } from 'node:child_process';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { type Command, type CommandResult, commandText } from '../../lib/process/command.ts';
-import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
-import { killGroup, noteEnded, noteStarted } from '../../lib/process/process-groups.ts';
+import { exitText } from '../../lib/process/process-group.ts';
+import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
 
 /**
  * Delay before a child that has exited is restarted; doubles from the minimum to the maximum. It starts again from the
@@ -13,23 +16,32 @@ import { killGroup, noteEnded, noteStarted } from '../../lib/process/process-gro
  */
 export const RESTART_MIN_MS = 500;
 export const RESTART_MAX_MS = 30_000;
-/** Delay between SIGTERM and SIGKILL. */
-export const STOP_TIMEOUT_MS = 30_000;
 
 /** A child that exits this soon after the reload signal is taken to restart in order to load its files. */
 const SIGNAL_EXIT_MS = 10_000;
 
+export interface ChildSpec {
+  readonly command: Command;
+  /** Signal for a reload; if undefined, a reload restarts the child. */
+  readonly signal: NodeJS.Signals | undefined;
+  readonly scope: SignalScope;
+}
+
 export class SupervisedChild {
   readonly #command: Command;
-  /** Signal for a reload; if undefined, a reload restarts the child. */
   readonly #signal: NodeJS.Signals | undefined;
+  scope: SignalScope = 'program';
   log: Logger = silentLogger;
   onCrash: (outcome: string) => void = () => {};
-  #signalledMs = Number.NEGATIVE_INFINITY;
-  #child: ChildProcess | undefined;
-  #gone: Promise<void> = Promise.resolve();
+  /** Resolves when the children that this one may be replacing are gone. */
+  predecessors: Promise<unknown> = Promise.resolve();
+  #signaledMs = Number.NEGATIVE_INFINITY;
+  /** The latest run, which may have ended. */
+  #program: Program | undefined;
+  #isRunning = false;
   #wanted = false;
-  #timer: NodeJS.Timeout | undefined;
+  /** Cancels the restart that follows an exit. */
+  #restart = new AbortController();
   #pauseMs = RESTART_MIN_MS;
 
   constructor(command: Command, signal: NodeJS.Signals | undefined) {
@@ -42,62 +54,48 @@ export class SupervisedChild {
     return this.#wanted;
   }
 
+  /** The leader of the child's process group, while it is running. */
+  get pid(): number | undefined {
+    return this.#isRunning ? this.#program?.pid : undefined;
+  }
+
   /** Starts the child, or makes it load its new files. Never rejects. */
   async reload(): Promise<CommandResult> {
-    const child = this.#child;
-    if (child !== undefined && this.#signal !== undefined) {
-      child.kill(this.#signal);
-      this.#signalledMs = performance.now();
+    if (this.#isRunning && this.#signal !== undefined) {
+      this.#program?.signal(this.#signal, this.scope);
+      this.#signaledMs = performance.now();
       return { ok: true, outcome: 'signalled', output: '' };
     }
-    await this.stop();
-    this.#wanted = true;
-    try {
-      await this.#start();
-      return { ok: true, outcome: 'started', output: '' };
-    } catch (error) {
-      this.#wanted = false;
-      return { ok: false, outcome: `cannot start: ${messageOf(error)}`, output: '' };
-    }
+    await Promise.all([this.stop(), this.predecessors]);
+    const program = this.#start();
+    this.#wanted = program.pid !== undefined;
+    return { ok: this.#wanted, outcome: this.#wanted ? 'started' : exitText(await program.ended), output: '' };
   }
 
-  /** Sends SIGTERM to the process group of the child, and SIGKILL if it does not exit in time. */
+  /** Resolves when the child's whole process group is gone. */
   async stop(): Promise<void> {
     this.#wanted = false;
-    clearTimeout(this.#timer);
-    const child = this.#child;
-    if (child === undefined) return;
-    killGroup(child, 'SIGTERM');
-    const timer = setTimeout(() => killGroup(child, 'SIGKILL'), STOP_TIMEOUT_MS);
-    await this.#gone;
-    clearTimeout(timer);
+    this.#restart.abort();
+    this.#program?.stop('SIGTERM', STOP_TIMEOUT_MS);
+    await this.#program?.gone;
   }
 
-  #start(): Promise<void> {
-    const [program = '', ...args] =
-      typeof this.#command === 'string' ? ['/bin/sh', '-c', this.#command] : this.#command;
-    const child = spawn(program, args, { stdio: ['ignore', 'inherit', 'inherit'], detached: true });
+  #start(): Program {
+    const { log } = this;
+    const stdio: StdioOptions = ['ignore', 'inherit', 'inherit'];
+    const program = new Program(this.#command, { stdio, interruptsTraps: false, fallbackScope: 'process', log });
     const startedMs = performance.now();
-    this.#gone = new Promise((resolve) => {
-      child.once('exit', (code, signal) => {
-        this.#child = undefined;
-        noteEnded(child);
-        resolve();
-        if (this.#wanted) this.#startAgain(signal ?? `exit status ${code}`, performance.now() - startedMs);
-      });
+    this.#program = program;
+    this.#isRunning = program.pid !== undefined;
+    if (this.#isRunning) log.info({ command: commandText(this.#command), pid: program.pid }, 'started');
+    void program.ended.then((exit) => {
+      this.#isRunning = false;
+      if (this.#wanted) void this.#startAgain(program, exitText(exit), performance.now() - startedMs);
     });
-    return new Promise((resolve, reject) => {
-      child.once('error', reject);
-      child.once('spawn', () => {
-        this.#child = child;
-        noteStarted(child);
-        this.log.info({ command: commandText(this.#command), pid: child.pid }, 'started');
-        resolve();
-      });
-    });
+    return program;
   }
 
-  #startAgain(outcome: string, ranMs: number): void {
+  async #startAgain(previous: Program, outcome: string, ranMs: number): Promise<void> {
     if (ranMs > RESTART_MAX_MS) this.#pauseMs = RESTART_MIN_MS;
     const pauseMs = this.#pauseMs;
     this.#pauseMs = Math.min(pauseMs * 2, RESTART_MAX_MS);
@@ -105,11 +103,12 @@ export class SupervisedChild {
       { command: commandText(this.#command), outcome, pauseMs },
       'the child process exited; restarting it',
     );
-    this.#timer = setTimeout(() => {
-      this.#start().catch((error: unknown) => this.#startAgain(messageOf(error), 0));
-    }, pauseMs);
-    const isReload = performance.now() - this.#signalledMs < SIGNAL_EXIT_MS;
-    this.#signalledMs = Number.NEGATIVE_INFINITY;
+    this.#restart = new AbortController();
+    const { signal } = this.#restart;
+    const isReload = performance.now() - this.#signaledMs < SIGNAL_EXIT_MS;
+    this.#signaledMs = Number.NEGATIVE_INFINITY;
     if (!isReload) this.onCrash(outcome);
+    await Promise.all([sleep(pauseMs, signal), previous.gone]);
+    if (!signal.aborted) this.#start();
   }
 }

@@ -10,9 +10,9 @@ import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { describeStale } from '../../client/mirror/report.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { collectOrphans } from '../../lib/process/orphans.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import { collectOrphans } from '../../lib/process/orphans.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RendererHooks } from '../events.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
@@ -429,6 +429,7 @@ export class Renderer {
     }
     // An invalid file may be the one that a child belongs to.
     if (errors.length === 0) this.#closeLater(this.#children.stopLeft());
+    this.#children.startNewAfter(Promise.all(this.#closing));
     const sets = [...this.#sets.values()].map(({ set }) => set);
     const used = sets.flatMap(({ resource }) => resource.templates);
     this.#templates.retain(new Set(used.map(({ src }) => src)));

@@ -3,6 +3,7 @@ import { constants } from 'node:os';
 import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Command } from '../../lib/process/command.ts';
+import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import { groupId, userId } from './owner.ts';
 
 /** Limit on the number of backups. */
@@ -70,6 +71,7 @@ const reloadFields = {
   reload_container: z.string().min(1).optional(),
   exec_cmd: laterCommand.optional(),
   reload_signal: signal.optional(),
+  reload_signal_scope: z.enum(SIGNAL_SCOPES).optional(),
   haproxy_socket: z.string().min(1).optional(),
   min_reload_interval: duration.optional(),
   probe_cmd: laterCommand.optional(),

@@ -143,12 +143,17 @@ function reloadAction(own: SharedFields): ReloadAction | undefined {
       own.reload_container === undefined
         ? undefined
         : { kind: 'container', name: own.reload_container, signal: own.reload_signal ?? 'SIGHUP' },
-    exec_cmd: own.exec_cmd ? { kind: 'child', command: own.exec_cmd, signal: own.reload_signal } : undefined,
+    exec_cmd: own.exec_cmd
+      ? { kind: 'child', command: own.exec_cmd, signal: own.reload_signal, scope: own.reload_signal_scope ?? 'program' }
+      : undefined,
   };
   const [first, second] = Object.keys(actions).filter((name) => actions[name] !== undefined);
   if (second !== undefined) throw new Error(`${second}: cannot be combined with ${first}; choose one reload method`);
   if (own.reload_signal !== undefined && !/^(?:reload_pid_file|reload_container|exec_cmd)$/.test(first ?? '')) {
     throw new Error('reload_signal: requires reload_pid_file, reload_container or exec_cmd');
+  }
+  if (own.reload_signal_scope !== undefined && (first !== 'exec_cmd' || own.reload_signal === undefined)) {
+    throw new Error('reload_signal_scope: requires exec_cmd and reload_signal');
   }
   return first === undefined ? undefined : actions[first];
 }

@@ -102,3 +102,12 @@ export async function within<T>(signal: AbortSignal, work: (signal: AbortSignal)
     inner.abort();
   }
 }
+
+/** Resolves with the result of `work`, or with undefined after `ms` or when `signal` fires. The work continues. */
+export function withTimeout<T>(
+  work: Promise<T>,
+  ms: number,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<T | undefined> {
+  return within(signal, (waiting) => Promise.race([work, sleep(ms, waiting).then(() => undefined)]));
+}

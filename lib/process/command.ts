@@ -1,17 +1,19 @@
 /**
- * Runs check and reload commands: a string through `/bin/sh -c`, a list without a shell. Each command has its own
- * process group, a timeout and a limit on its output.
+ * Runs one-shot commands, such as checks, reloads and probes, with a timeout and a limit on their output. The command's
+ * process group is killed only on a timeout or cancellation, so a daemon that it starts survives.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { messageOf } from '../host/log.ts';
-import { killGroup, noteEnded, noteStarted } from './process-groups.ts';
+import type { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import { withTimeout } from '../host/wait.ts';
+import { type Command, type Exit, exitText, ProcessGroup } from './process-group.ts';
 
-export type Command = string | readonly string[];
+export { type Command, commandText } from './process-group.ts';
 
 /** Limit on the output kept for the log, in bytes. The rest is discarded. */
 export const OUTPUT_BYTES_MAX = 16_384;
-/** Delay between SIGTERM and SIGKILL for a stopped command. */
-export const KILL_GRACE_MS = 1_000;
+/** Default delay between SIGTERM and SIGKILL. */
+const KILL_GRACE_MS = 1_000;
 
 export interface CommandResult {
   ok: boolean;
@@ -19,81 +21,61 @@ export interface CommandResult {
   outcome: string;
   /** Standard output and standard error, in order of arrival. */
   output: string;
+  /** Absent after a timeout or cancellation. */
+  exit?: Exit;
 }
 
-/** Formats a command as one line for the log. */
-export function commandText(command: Command): string {
-  return typeof command === 'string'
-    ? command
-    : command.map((part) => (/^[\w@%+=:,./-]+$/.test(part) ? part : JSON.stringify(part))).join(' ');
+export interface CommandOptions {
+  readonly killGraceMs?: number;
+  /** Also waits for background processes that hold the command's output open. They then count toward the timeout. */
+  readonly waitForOutput?: boolean;
 }
 
-/**
- * Collects output up to the limit. The pipes stay open after the command has ended, because a daemon may have inherited
- * them.
- */
-function collectOutput(child: ChildProcess): () => string {
+/** Keeps reading after the command has ended, because a daemon may have inherited the pipes. */
+function collectOutput(streams: readonly Readable[]): () => string {
   const chunks: Buffer[] = [];
   let size = 0;
-  for (const stream of [child.stdout, child.stderr]) {
-    stream?.on('data', (chunk: Buffer) => {
+  for (const stream of streams) {
+    stream.on('data', (chunk: Buffer) => {
       if (size >= OUTPUT_BYTES_MAX) return;
       chunks.push(chunk.subarray(0, OUTPUT_BYTES_MAX - size));
       size += chunk.length;
     });
-    stream?.on('error', () => {});
+    stream.on('error', () => {});
   }
   return () => {
-    for (const stream of [child.stdout, child.stderr]) (stream as { unref?: () => void } | null)?.unref?.();
+    for (const stream of streams) (stream as Socket).unref();
     return Buffer.concat(chunks).toString('utf8');
   };
 }
 
-/**
- * Runs a command until it ends; never rejects. After `timeoutMs`, or when `signal` fires, its whole process group
- * receives SIGTERM and then SIGKILL.
- */
-export function runCommand(command: Command, timeoutMs: number, signal?: AbortSignal): Promise<CommandResult> {
-  if (signal?.aborted)
-    return Promise.resolve({ ok: false, outcome: 'the command was canceled before it started', output: '' });
-  const [program = '', ...args] = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
-  return new Promise((resolve) => {
-    let child: ChildProcess;
-    try {
-      child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'], detached: true });
-    } catch (error) {
-      resolve({ ok: false, outcome: `cannot start: ${messageOf(error)}`, output: '' });
-      return;
-    }
-    if (child.pid !== undefined) noteStarted(child);
-    const output = collectOutput(child);
-    let stopped: string | undefined;
-    let killTimer: NodeJS.Timeout | undefined;
-    const stop = (why: string) => {
-      if (stopped !== undefined) return;
-      stopped = why;
-      killGroup(child, 'SIGTERM');
-      killTimer = setTimeout(() => killGroup(child, 'SIGKILL'), KILL_GRACE_MS);
-    };
-    const timer = setTimeout(() => stop(`timed out after ${timeoutMs / 1_000} s`), timeoutMs);
-    const onAbort = () => stop('stopped');
-    signal?.addEventListener('abort', onAbort);
-    const finish = (ok: boolean, outcome: string) => {
-      noteEnded(child);
-      clearTimeout(timer);
-      clearTimeout(killTimer);
-      signal?.removeEventListener('abort', onAbort);
-      // Kill processes that the stopped command has left in its group.
-      if (stopped !== undefined && child.pid !== undefined) killGroup(child, 'SIGKILL');
-      // Wait for one turn, so that output already in the pipe is included.
-      setImmediate(() => resolve({ ok, outcome, output: output() }));
-    };
-    child.once('error', (error) => finish(false, `cannot start: ${error.message}`));
-    child.once('exit', (code, killedBy) => {
-      const how = killedBy === null ? `exit status ${code}` : `killed by ${killedBy}`;
-      finish(stopped === undefined && code === 0, stopped ?? how);
-    });
-  });
+async function waitForClose({ output, exited }: ProcessGroup): Promise<Exit> {
+  await Promise.all(output.map((stream) => new Promise((resolve) => void stream.once('close', resolve))));
+  return exited;
+}
+
+/** Runs a command until it ends, `timeoutMs` passes or `signal` fires. Never rejects. */
+export async function runCommand(
+  command: Command,
+  timeoutMs: number,
+  signal?: AbortSignal,
+  { killGraceMs = KILL_GRACE_MS, waitForOutput = false }: CommandOptions = {},
+): Promise<CommandResult> {
+  if (signal?.aborted) return { ok: false, outcome: 'the command was canceled before it started', output: '' };
+  const group = new ProcessGroup(command, { stdio: ['ignore', 'pipe', 'pipe'] });
+  const readOutput = collectOutput(group.output);
+  const ended = waitForOutput && group.pid !== undefined ? waitForClose(group) : group.exited;
+  const exit = await withTimeout(ended, timeoutMs, signal);
+  if (exit === undefined) {
+    const outcome = signal?.aborted ? 'stopped' : `timed out after ${timeoutMs / 1_000} s`;
+    // A process that hangs in the kernel, for example on NFS, cannot be killed. The timeout must still be reported.
+    await withTimeout(group.terminate(killGraceMs), killGraceMs + KILL_GRACE_MS);
+    return { ok: false, outcome, output: readOutput() };
+  }
+  group.release();
+  // Output that is already in the pipe arrives within one turn.
+  await setImmediate();
+  return { ok: exit.kind === 'exited' && exit.status === 0, outcome: exitText(exit), output: readOutput(), exit };
 }
 
 /** Describes a failed command, including its output. */

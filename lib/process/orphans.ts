@@ -2,55 +2,54 @@
  * Reaps orphaned processes if Roster is process 1 of a container, for example daemons started by a reload.
  * Node.js reaps only its own children, so this module calls libc's waitpid through koffi.
  */
-import { readdir, readFile } from 'node:fs/promises';
 import type { Logger } from '../host/log.ts';
+import { listProcesses } from './process-table.ts';
 
 /** Pause before a zombie counts as an orphan. Node.js reaps its own children much sooner. */
 const SETTLE_MS = 50;
 const WNOHANG = 1;
+const PR_SET_CHILD_SUBREAPER = 36;
 
-/** Returns the zombie children of this process. */
-async function zombies(): Promise<number[]> {
-  const found: number[] = [];
-  for (const name of await readdir('/proc')) {
-    if (!/^\d+$/.test(name)) continue;
-    const stat = await readFile(`/proc/${name}/stat`, 'utf8').catch(() => '');
-    // The name of the program, in parentheses, may contain any character.
-    const [state, parent] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    if (state === 'Z' && Number(parent) === process.pid) found.push(Number(name));
-  }
-  return found;
+function listZombieChildren(): number[] {
+  return listProcesses().flatMap(({ pid, parent, isZombie }) => (isZombie && parent === process.pid ? pid : []));
 }
 
-/** Starts to reap orphans if this is process 1. Returns a function that stops it. */
-export async function collectOrphans(log: Logger): Promise<() => void> {
-  if (process.pid !== 1) return () => {};
+/**
+ * Starts to reap orphans if this is process 1. With `adopt`, any other process also becomes the parent of its orphaned
+ * descendants. Returns a function that stops reaping.
+ */
+export async function collectOrphans(log: Logger, { adopt = false } = {}): Promise<() => void> {
+  const isInit = process.pid === 1;
+  if (!isInit && !adopt) return () => {};
   const koffi = await import('koffi').catch(() => undefined);
   if (koffi === undefined) {
-    log.warn({}, 'cannot reap orphaned processes; run the container with --init or install the koffi package');
+    if (isInit)
+      log.warn({}, 'cannot reap orphaned processes; run the container with --init or install the koffi package');
     return () => {};
   }
-  const wait = koffi.load(null).func('int waitpid(int pid, void *status, int options)') as (
+  const libc = koffi.load(null);
+  if (!isInit) libc.func('int prctl(int option, unsigned long value)')(PR_SET_CHILD_SUBREAPER, 1);
+  const wait = libc.func('int waitpid(int pid, void *status, int options)') as (
     pid: number,
     status: null,
     options: number,
   ) => number;
   let seen = new Set<number>();
   let timer: NodeJS.Timeout | undefined;
-  const look = async () => {
+  const reap = (): void => {
     timer = undefined;
-    const now = await zombies().catch(() => []);
+    const now = listZombieChildren();
     for (const pid of now) if (seen.has(pid)) wait(pid, null, WNOHANG);
     seen = new Set(now.filter((pid) => !seen.has(pid)));
-    if (seen.size > 0) lookSoon();
+    if (seen.size > 0) reapSoon();
   };
-  const lookSoon = (): void => {
-    timer ??= setTimeout(() => void look(), SETTLE_MS).unref();
+  const reapSoon = (): void => {
+    timer ??= setTimeout(reap, SETTLE_MS).unref();
   };
-  process.on('SIGCHLD', lookSoon);
-  lookSoon();
+  process.on('SIGCHLD', reapSoon);
+  reapSoon();
   return () => {
-    process.off('SIGCHLD', lookSoon);
+    process.off('SIGCHLD', reapSoon);
     clearTimeout(timer);
   };
 }

@@ -1,5 +1,5 @@
 /** Reads Linux's process table from /proc. On other systems, the table is empty. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -11,6 +11,17 @@ export interface ProcessInfo {
   readonly startTime: number;
   /** The process has exited, and its parent has not reaped it yet. */
   readonly isZombie: boolean;
+  /** Suspended by a signal. */
+  readonly isStopped: boolean;
+}
+
+/** False without /proc, or if it was mounted for another PID namespace. */
+function hasProcessTable(): boolean {
+  try {
+    return readlinkSync('/proc/self') === String(process.pid);
+  } catch {
+    return false;
+  }
 }
 
 /** Returns '' if the process is gone or the file is unreadable. */
@@ -36,16 +47,14 @@ export function readProcess(pid: number): ProcessInfo | undefined {
     startTime: field(22),
     // A process whose main thread has exited also has this state.
     isZombie: fields[0] === 'Z' && field(20) <= 1,
+    isStopped: fields[0] === 'T',
   };
 }
 
 /** Reads one file per process, so poll with {@link isRunning} instead. */
 export function listProcesses(): ProcessInfo[] {
-  try {
-    return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && readProcess(Number(name))) || []);
-  } catch {
-    return [];
-  }
+  if (!hasProcessTable()) return [];
+  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && readProcess(Number(name))) || []);
 }
 
 export function isRunning({ pid, startTime }: ProcessInfo): boolean {

@@ -2,9 +2,10 @@
 import { constants } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { KeyCalls } from '../../client/key-calls.ts';
+import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
+import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import type { ChangeAction, CommandConfig, CommandConfigSettings } from '../exec/command-config.ts';
 import type { EnvironmentRules } from '../exec/environment.ts';
-import { RESTART_KILL_AFTER_MS } from '../exec/stop.ts';
 import { UsageError } from './context.ts';
 import { asUsageError } from './store-flags.ts';
 import { attribute, duration, each, keyPart } from './values.ts';
@@ -59,8 +60,17 @@ export function addConfigFlags(command: Command, defaultInstance: string): Comma
 export function killAfterOption(): Option {
   return new Option(
     '--kill-after <time>',
-    `kill the command if it is still running this long after the stop signal (default: never, or ${RESTART_KILL_AFTER_MS / 1_000}s for a restart)`,
+    `kill the command if it is still running this long after the stop signal (default: never, or ${STOP_TIMEOUT_MS / 1_000}s for a restart)`,
   ).argParser(duration);
+}
+
+export function signalScopeOption(): Option {
+  return new Option(
+    '--signal-scope <scope>',
+    "who receives signals other than stop signals: the program behind any shells, the command's own process, or its whole process group",
+  )
+    .choices(SIGNAL_SCOPES)
+    .default('program');
 }
 
 interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {

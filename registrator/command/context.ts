@@ -21,6 +21,8 @@ export interface CliContext {
   writeError?: (text: string) => void;
   /** Standard streams of a wrapped command; default: `inherit`. */
   stdio?: 'inherit' | 'ignore';
+  /** Inherited file descriptors that a wrapped command also gets. */
+  descriptors?: readonly number[];
   onChange?: (change: ServiceChange) => void;
   /** Called when the services found at the start are registered. */
   onReady?: () => void;

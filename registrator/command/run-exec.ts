@@ -3,11 +3,12 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { type ExecOptions, identifyService, runExec } from '../exec/exec.ts';
 import { CHECK_INTERVAL_MIN_MS } from '../files/definition.ts';
 import { CHECK_DEFAULTS } from '../health/check.ts';
 import type { CheckDefinition } from '../health/definition.ts';
-import { addConfigFlags, type ConfigFlags, killAfterOption, openConfig } from './config-flags.ts';
+import { addConfigFlags, type ConfigFlags, killAfterOption, openConfig, signalScopeOption } from './config-flags.ts';
 import { type CliContext, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
@@ -22,6 +23,7 @@ export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags {
   drain: number;
   overrides: boolean;
   killAfter?: number;
+  signalScope: SignalScope;
   checkHttp?: string;
   checkGrpc?: true;
   checkInterval?: number;
@@ -46,6 +48,7 @@ export function addExecFlags(command: Command): Command {
       0,
     )
     .addOption(killAfterOption())
+    .addOption(signalScopeOption())
     .option('--no-overrides', 'ignore operator overrides in the store')
     .optionsGroup('Health checks:')
     .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
@@ -99,6 +102,7 @@ export async function runWrapped(
     port: wanted === 0 ? await freePort() : wanted,
     attrs: flags.attr,
     drainMs: flags.drain,
+    signalScope: flags.signalScope,
     checks: readChecks(flags, self),
   };
   if (flags.name !== undefined) options.name = flags.name;
@@ -123,6 +127,7 @@ export async function runWrapped(
       reporter: client && new NodeReporter(client, { node, role: 'agent', identity, ttlSeconds, log }),
       log,
       signals: context.signals ?? process,
+      descriptors: context.descriptors,
       ...(context.stdio === undefined ? {} : { stdio: context.stdio }),
       ...(context.onReady === undefined ? {} : { onReady: context.onReady }),
     });

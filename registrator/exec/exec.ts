@@ -8,6 +8,7 @@ import type { KeyCalls } from '../../client/key-calls.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { formatDefaultId } from '../../model/services/instance.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../agent.ts';
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
@@ -40,6 +41,7 @@ export interface ExecOptions
   drainMs?: number;
   /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
   killAfterMs?: number;
+  signalScope?: SignalScope;
 }
 
 export type ExecParts = AgentStore & {
@@ -52,14 +54,16 @@ export type ExecParts = AgentStore & {
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
   /** Standard streams of the command; default: `inherit`. */
   stdio?: 'inherit' | 'ignore';
+  /** Inherited file descriptors that the command also gets. */
+  descriptors?: readonly number[] | undefined;
   /** Called when the command listens and its service is registered as `up`. */
   onReady?: () => void;
 };
 
 /** Runs the command until it ends. Resolves with its exit status, or 128 + n if signal n ended it. */
 export async function runExec(options: ExecOptions, parts: ExecParts): Promise<number> {
-  const { command, port, killAfterMs } = options;
-  const { log, config, signals, stdio } = parts;
+  const { command, port, killAfterMs, signalScope } = options;
+  const { log, config, signals, stdio, descriptors } = parts;
   const service = commandService(options);
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
@@ -104,7 +108,18 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
     close: () => Promise.all([agent.close(), overrides?.close()]),
   };
   const env = { ...process.env, PORT: String(port) };
-  return new Supervisor({ command, env, config, registration, killAfterMs, log, signals, stdio }).run();
+  return new Supervisor({
+    command,
+    env,
+    config,
+    registration,
+    killAfterMs,
+    signalScope,
+    log,
+    signals,
+    stdio,
+    descriptors,
+  }).run();
 }
 
 export function identifyService(options: ExecOptions): Pick<Service, 'id' | 'name'> {

@@ -1,17 +1,15 @@
 /**
- * Stops a wrapped command: drains the service, waits, and then signals the command. Each further stop signal skips a
+ * Stops a wrapped command: drains the service, waits, and then signals the command. Each additional stop signal skips a
  * step.
  */
 
 import type { Logger } from '../../lib/host/log.ts';
 import { StopRequests } from '../../lib/host/stop-requests.ts';
 import { sleep } from '../../lib/host/wait.ts';
-
-/** No service manager watches over a restart, so it needs a limit of its own. */
-export const RESTART_KILL_AFTER_MS = 30_000;
+import { type Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 
 export interface StopParts {
-  signal: (name: NodeJS.Signals) => void;
+  program: Program;
   /** Publishes that the service is draining, and resolves with the milliseconds to wait. Undefined without a service. */
   drain: (() => Promise<number>) | undefined;
   /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
@@ -26,7 +24,6 @@ export class Stop {
   #begun = false;
   #isRequested = false;
   #delivered = false;
-  #timer: NodeJS.Timeout | undefined;
 
   constructor(parts: StopParts) {
     this.#parts = parts;
@@ -38,17 +35,16 @@ export class Stop {
 
   /** Called when the command has ended. */
   close(): void {
-    clearTimeout(this.#timer);
     this.#hurry.abort();
   }
 
   restart(): Promise<void> {
-    return this.#begin('SIGTERM', this.#parts.killAfterMs ?? RESTART_KILL_AFTER_MS);
+    return this.#begin('SIGTERM', this.#parts.killAfterMs ?? STOP_TIMEOUT_MS);
   }
 
   /** The first signal starts the drain or joins that of a restart, the second ends it early, the third kills the command. */
   async signal(name: NodeJS.Signals): Promise<void> {
-    const { log, killAfterMs } = this.#parts;
+    const { program, log, killAfterMs } = this.#parts;
     if (!this.#requests.isNew(name)) return;
     if (!this.#isRequested) {
       this.#isRequested = true;
@@ -58,7 +54,7 @@ export class Stop {
       this.#deliver(name, killAfterMs);
     } else {
       log.warn({ signal: name }, 'received another stop signal while the command is still running; killing it');
-      this.#parts.signal('SIGKILL');
+      program.kill();
     }
   }
 
@@ -75,13 +71,7 @@ export class Stop {
   }
 
   #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
-    const { log } = this.#parts;
     this.#delivered = true;
-    this.#parts.signal(name);
-    if (killAfterMs === undefined) return;
-    this.#timer = setTimeout(() => {
-      log.warn({ signal: name, killAfterMs }, 'the command did not exit within --kill-after; killing it');
-      this.#parts.signal('SIGKILL');
-    }, killAfterMs);
+    this.#parts.program.stop(name, killAfterMs);
   }
 }

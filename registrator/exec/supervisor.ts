@@ -4,19 +4,17 @@
  */
 import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { collectOrphans } from '../../lib/process/orphans.ts';
 import { exitCodeOf, type Signals } from '../../lib/host/stop-requests.ts';
+import { inheritDescriptors, withListenPid } from '../../lib/process/descriptors.ts';
+import { collectOrphans } from '../../lib/process/orphans.ts';
+import type { Exit } from '../../lib/process/process-group.ts';
+import { Program } from '../../lib/process/program.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
+import { isInteractive, SharedTerminal } from '../../lib/process/terminal.ts';
 import type { CommandConfig } from './command-config.ts';
-import { ProcessGroup } from './process-group.ts';
+import { SignalRelay } from './signal-relay.ts';
 import { Stop } from './stop.ts';
 
-/** Signals that end the command. The service is drained first. */
-const STOPS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
-/** Signals that are passed on at once: all others that have a meaning for servers. */
-const PASSED: readonly NodeJS.Signals[] = [
-  ...(['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH', 'SIGCONT', 'SIGTTIN', 'SIGTTOU'] as const),
-  ...(['SIGALRM', 'SIGVTALRM', 'SIGIO', 'SIGURG', 'SIGPWR'] as const),
-];
 /** As in env(1) and timeout(1): the wrapper failed, and the command never ran. */
 const EXIT_WRAPPER_FAILED = 125;
 
@@ -37,29 +35,38 @@ export interface SupervisorOptions {
   readonly config?: CommandConfig | undefined;
   readonly registration?: Registration;
   readonly killAfterMs?: number | undefined;
+  readonly signalScope?: SignalScope | undefined;
   readonly log: Logger;
   readonly signals: Signals;
   readonly stdio?: 'inherit' | 'ignore' | undefined;
+  /** Inherited file descriptors that the command also gets. */
+  readonly descriptors?: readonly number[] | undefined;
   /** Called before the first start of the command. */
   readonly onConfigured?: (() => void) | undefined;
 }
 
 export class Supervisor {
   readonly #options: SupervisorOptions;
-  #group: ProcessGroup | undefined;
+  readonly #scope: SignalScope;
+  #terminal: SharedTerminal | undefined;
+  #program: Program | undefined;
   /** Defined while the command runs. */
   #stop: Stop | undefined;
   #stopSignal: NodeJS.Signals | undefined;
+  /** Whether the command has received Ctrl-C from the terminal. Its exit is then no crash. */
+  #isInterrupted = false;
+  #isRestarting = false;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
+    this.#scope = options.signalScope ?? 'program';
   }
 
   /** Resolves with the command's last exit status, or 128 + n if signal n ended it. */
   async run(): Promise<number> {
     const { config, registration, log, onConfigured } = this.#options;
-    const unlisten = this.#listen();
-    const stopReaping = await collectOrphans(log);
+    const relay = this.#relaySignals();
+    const stopReaping = await collectOrphans(log, { adopt: this.#terminal !== undefined });
     try {
       const isConfigured = config === undefined || (await this.#load(config));
       if (this.#stopSignal !== undefined) return exitCodeOf(this.#stopSignal);
@@ -67,15 +74,19 @@ export class Supervisor {
       onConfigured?.();
       for (let isFirst = true; ; isFirst = false) {
         const { status, isRestart } = await this.#runOnce();
+        await relay.settled;
         if (config === undefined || this.#stopSignal !== undefined) return status;
+        if (this.#isInterrupted && !isRestart) return status;
         const drained = registration?.drain();
         if (!isRestart && !(await this.#recover(config, status, isFirst))) return status;
-        await Promise.all([drained, this.#group?.clean()]);
+        await Promise.all([drained, this.#program?.gone]);
+        await relay.settled;
         if (this.#stopSignal !== undefined) return status;
       }
     } finally {
-      await Promise.all([config?.leave(), registration?.close(), this.#group?.clean()]);
-      unlisten();
+      await Promise.all([config?.leave(), registration?.close(), this.#program?.gone]);
+      relay.close();
+      this.#terminal?.close();
       stopReaping();
     }
   }
@@ -98,8 +109,8 @@ export class Supervisor {
   }
 
   async #runOnce(): Promise<{ status: number; isRestart: boolean }> {
-    const { command, config, env = {}, registration, killAfterMs, stdio = 'inherit', log } = this.#options;
-    const group = new ProcessGroup(command, config?.value ?? env, stdio, log);
+    const { config, registration, killAfterMs, log } = this.#options;
+    const program = this.#start();
     config?.noteStarted();
     const serving = new AbortController();
     const registered = this.#announce(serving.signal);
@@ -109,15 +120,38 @@ export class Supervisor {
         serving.abort();
         return registration.drain();
       });
-    const stop = new Stop({ signal: (name) => void group.signal(name), drain, killAfterMs, log });
-    this.#group = group;
+    const stop = new Stop({ program, drain, killAfterMs, log });
+    this.#program = program;
     this.#stop = stop;
-    const status = await group.ended;
+    this.#isInterrupted = this.#isRestarting = false;
+    const status = this.#toStatus(await program.ended);
     this.#stop = undefined;
     stop.close();
     serving.abort();
     await registered;
     return { status, isRestart: stop.begun };
+  }
+
+  #start(): Program {
+    const { command, config, stdio, descriptors = [], log } = this.#options;
+    const env = config?.value ?? this.#options.env ?? {};
+    const terminal = this.#terminal;
+    return new Program(withListenPid(command, env), {
+      env,
+      stdio: stdio === 'ignore' ? stdio : inheritDescriptors(descriptors),
+      findMembers: terminal && ((pid) => terminal.findMembers(pid)),
+      interruptsTraps: true,
+      fallbackScope: 'group',
+      log,
+    });
+  }
+
+  /** As in a shell: 127 if the command does not exist, and 126 if it cannot be started for another reason. */
+  #toStatus(exit: Exit): number {
+    if (exit.kind !== 'not started') return exit.kind === 'exited' ? exit.status : exitCodeOf(exit.signal);
+    const { command, log } = this.#options;
+    log.error({ command: command[0], reason: exit.error.message }, 'cannot start the command');
+    return exit.error.code === 'ENOENT' ? 127 : 126;
   }
 
   async #announce(signal: AbortSignal): Promise<void> {
@@ -143,24 +177,35 @@ export class Supervisor {
     if (this.#stop === undefined || this.#stop.begun || action === 'ignore') return;
     if (action === 'restart' && config.isApplied) return;
     this.#options.log.info({ revision: config.revision, action }, 'the configuration has changed');
+    this.#isRestarting = action === 'restart';
     if (action === 'restart') void this.#stop.restart();
-    else this.#group?.signal(action);
+    else this.#program?.signal(action, this.#scope);
   }
 
-  #requestStop(name: NodeJS.Signals): void {
+  #requestStop(name: NodeJS.Signals, wasSentToGroup: boolean): void {
+    // Scripts often run `kill 0` when they are stopped, which reaches the wrapper if the group is shared.
+    if (wasSentToGroup && name === 'SIGTERM' && this.#isRestarting) return;
+    if (wasSentToGroup && name === 'SIGINT' && this.#stop?.begun === false) {
+      this.#isInterrupted = true;
+      return;
+    }
     this.#stopSignal = name;
     if (this.#stop === undefined) this.#options.config?.close();
     else void this.#stop.signal(name);
   }
 
-  #listen(): () => void {
-    const { signals } = this.#options;
-    const handlers = new Map<NodeJS.Signals, () => void>();
-    for (const name of STOPS) handlers.set(name, () => this.#requestStop(name));
-    for (const name of PASSED) handlers.set(name, () => void this.#group?.signal(name));
-    for (const [name, handler] of handlers) signals.on(name, handler);
-    return () => {
-      for (const [name, handler] of handlers) signals.off(name, handler);
-    };
+  #relaySignals(): SignalRelay {
+    const { signals, registration, stdio } = this.#options;
+    const interactive = signals === process && stdio !== 'ignore' && isInteractive();
+    // Ctrl-C must not reach a service before it has been drained.
+    if (interactive && registration === undefined && this.#scope !== 'group') this.#terminal = new SharedTerminal();
+    return new SignalRelay({
+      signals,
+      scope: this.#scope,
+      isInteractive: interactive,
+      terminal: this.#terminal,
+      program: () => this.#program,
+      onStop: (name, wasSentToGroup) => this.#requestStop(name, wasSentToGroup),
+    });
   }
 }

@@ -1,12 +1,11 @@
 /** Probes that test a service by a TCP connection, an HTTP request, the gRPC health protocol or a command. */
-import { spawn } from 'node:child_process';
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect, isIP, isIPv6, type LookupFunction } from 'node:net';
 import { connect as tlsConnect } from 'node:tls';
 import { Channel } from '../../client/grpc/channel.ts';
 import { messageOf } from '../../lib/host/log.ts';
-import { signalGroup } from '../../lib/host/signal-group.ts';
+import { runCommand } from '../../lib/process/command.ts';
 import { CheckWarning, type Probe } from './check.ts';
 import type { Resolver } from './forbidden.ts';
 import { STATUSES_DEFAULT, type StatusRanges, statusesText } from './statuses.ts';
@@ -219,42 +218,21 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
  * container settings cannot define one.
  */
 export function commandProbe(command: readonly [string, ...string[]], warns = false): Probe {
-  const [file, ...args] = command;
   return {
     text: `command ${JSON.stringify(command)}`,
-    title: `command ${file}`,
+    title: `command ${command[0]}`,
     ...(warns && { details: 'status 1 warns' }),
-    run: (timeoutMs, unneeded) =>
-      new Promise<void>((done, fail) => {
-        const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'], detached: true });
-        let output = '';
-        for (const stream of [child.stdout, child.stderr]) {
-          stream.setEncoding('utf8').on('data', (text: string) => {
-            output = (output + text).slice(0, OUTPUT_CHARS_MAX);
-          });
-        }
-        // Kill the whole group, so that no child process is left behind.
-        const kill = (): void => void signalGroup(child.pid, 'SIGKILL');
-        const timer = setTimeout(() => {
-          fail(new Error(`the command timed out after ${timeoutMs} ms`));
-          kill();
-        }, timeoutMs);
-        unneeded?.addEventListener('abort', kill);
-        const cleanUp = (): void => {
-          clearTimeout(timer);
-          unneeded?.removeEventListener('abort', kill);
-        };
-        child.once('error', (error) => {
-          cleanUp();
-          fail(error);
-        });
-        // Wait for `close` instead of `exit`, because output may still arrive after `exit`.
-        child.once('close', (code, signal) => {
-          cleanUp();
-          const reason = [`status ${code ?? signal}`, output.trim()].filter(Boolean).join(': ');
-          if (code === 0) done();
-          else fail(warns && code === 1 ? new CheckWarning(reason) : new Error(reason));
-        });
-      }),
+    async run(timeoutMs, signal) {
+      // Checks repeat, so background processes that hold the output open would otherwise pile up.
+      const options = { killGraceMs: 0, waitForOutput: true };
+      const { ok, exit, outcome, output } = await runCommand(command, timeoutMs, signal, options);
+      if (ok) return;
+      if (exit === undefined)
+        throw new Error(signal?.aborted ? outcome : `the command timed out after ${timeoutMs} ms`);
+      if (exit.kind === 'not started') throw exit.error;
+      const status = exit.kind === 'exited' ? exit.status : exit.signal;
+      const reason = [`status ${status}`, output.slice(0, OUTPUT_CHARS_MAX).trim()].filter(Boolean).join(': ');
+      throw warns && status === 1 ? new CheckWarning(reason) : new Error(reason);
+    },
   };
 }

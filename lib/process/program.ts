@@ -1,0 +1,110 @@
+/**
+ * One run of a supervised program. Reload signals go to the program, and stop signals to its whole process group. However
+ * the run ends, the remaining processes are stopped, and the caller starts a replacement only after {@link Program.gone}.
+ */
+import type { Logger } from '../host/log.ts';
+import { sleep, withTimeout } from '../host/wait.ts';
+import { readDisposition } from './disposition.ts';
+import {
+  type Command,
+  commandText,
+  type Exit,
+  type GroupOptions,
+  isStillMember,
+  ProcessGroup,
+  sendSignal,
+} from './process-group.ts';
+import type { ProcessInfo } from './process-table.ts';
+import { type Routing, routeSignal, type SignalScope } from './signal-routing.ts';
+
+/** Limit on a graceful shutdown that no service manager supervises. */
+export const STOP_TIMEOUT_MS = 30_000;
+/** Delay between SIGTERM and SIGKILL for processes that the program leaves behind. */
+const LEFTOVER_GRACE_MS = 5_000;
+const POLL_MS = 20;
+
+export interface ProgramOptions extends GroupOptions, Routing {
+  readonly log: Logger;
+  /** The scope of signals on systems without a process table. */
+  readonly fallbackScope: Exclude<SignalScope, 'program'>;
+}
+
+export class Program {
+  /** Resolves when the command has ended, along with every process that was handling a stop signal. */
+  readonly ended: Promise<Exit>;
+  /** Resolves when no process of the group is left. */
+  readonly gone: Promise<void>;
+  readonly #command: string;
+  readonly #options: ProgramOptions;
+  readonly #group: ProcessGroup;
+  /** The members that have received a stop signal for which they have a handler. */
+  readonly #stopping: ProcessInfo[] = [];
+  #hasExited = false;
+  #hasEnded = false;
+  #killTimer: NodeJS.Timeout | undefined;
+
+  constructor(command: Command, options: ProgramOptions) {
+    this.#command = commandText(command);
+    this.#options = options;
+    this.#group = new ProcessGroup(command, options);
+    this.ended = this.#waitForEnd();
+    this.gone = this.ended.then(() => this.#stopLeftovers());
+  }
+
+  /** The command's PID. Undefined if it could not be started. */
+  get pid(): number | undefined {
+    return this.#group.pid;
+  }
+
+  /** Sends a reload signal. Returns whether a recipient is known to handle it. */
+  signal(name: NodeJS.Signals, scope: SignalScope): boolean {
+    const { pid } = this;
+    if (pid === undefined) return false;
+    const members = this.#group.members();
+    const route = this.#hasExited ? undefined : routeSignal(pid, members, name, this.#options);
+    const effective = scope === 'program' && members.length === 0 ? this.#options.fallbackScope : scope;
+    if (effective === 'group') this.#group.signal(name);
+    else if (route !== undefined) {
+      for (const recipient of effective === 'process' ? [pid] : route.recipients) sendSignal(recipient, name);
+    }
+    return route?.isHandled ?? false;
+  }
+
+  /** Sends a stop signal to the group, and SIGKILL after `killAfterMs`. */
+  stop(name: NodeJS.Signals, killAfterMs: number | undefined): void {
+    if (this.#hasEnded) return;
+    this.#stopping.push(...this.#group.members().filter(({ pid }) => readDisposition(pid, name) === 'handled'));
+    this.#group.signal(name);
+    if (killAfterMs === undefined) return;
+    this.#killTimer ??= setTimeout(() => {
+      const fields = { command: this.#command, signal: name, killAfterMs };
+      this.#options.log.warn(fields, 'the command did not exit in time; killing it');
+      this.kill();
+    }, killAfterMs);
+  }
+
+  kill(): void {
+    this.#group.signal('SIGKILL');
+  }
+
+  /** A shell or npm exits at once on a stop signal, while the server behind it is still finishing its requests. */
+  async #waitForEnd(): Promise<Exit> {
+    const exit = await this.#group.exited;
+    this.#hasExited = true;
+    const deadline = performance.now() + STOP_TIMEOUT_MS;
+    const hasTime = (): boolean => this.#killTimer !== undefined || performance.now() < deadline;
+    while (this.#stopping.some(isStillMember) && hasTime()) await sleep(POLL_MS);
+    this.#hasEnded = true;
+    return exit;
+  }
+
+  async #stopLeftovers(): Promise<void> {
+    const terminated = this.#group.terminate(LEFTOVER_GRACE_MS).then(() => true);
+    if (!(await withTimeout(terminated, 2 * LEFTOVER_GRACE_MS))) {
+      const fields = { command: this.#command, pids: this.#group.members().map(({ pid }) => pid) };
+      this.#options.log.error(fields, 'cannot kill processes that the command left behind; waiting for them to exit');
+      await terminated;
+    }
+    clearTimeout(this.#killTimer);
+  }
+}
