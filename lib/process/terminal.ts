@@ -87,7 +87,9 @@ export class SharedTerminal {
     if (sentinel === undefined) return 'missing';
     const token = `${performance.now()}\n`;
     let echoed = '';
-    const collect = (chunk: Buffer): void => void (echoed += chunk.toString());
+    const collect = (chunk: Buffer): void => {
+      echoed += chunk.toString();
+    };
     sentinel.stdout!.on('data', collect);
     sentinel.stdin!.write(token);
     try {

@@ -21,7 +21,7 @@ it('as process 1, the wrapper reaps orphans, passes signals on, and returns the 
   const script = `
     trap 'usr1=1; echo got-usr1' USR1; trap 'ttin=1; echo got-ttin' TTIN; trap 'exit 7' TERM
     kill -USR1 1; kill -TTIN 1
-    # The signals reach the whole process group and would end the subshells below.
+    # The signals interrupt the commands of a shell that traps them, and would end those below.
     until [ "$usr1$ttin" = 11 ]; do sleep 0.1; done
     for i in 1 2 3; do (setsid sh -c 'printf ${daemon} > /proc/self/comm; sleep 0.2 & wait; echo daemon-done' &); done
     echo started

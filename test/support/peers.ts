@@ -16,6 +16,8 @@ const packages = {
   podman: 'podman',
   busybox: 'busybox-static',
   python3: 'python3',
+  gunicorn: 'gunicorn',
+  zsh: 'zsh',
   'consul.py': 'python3-consul',
   prometheus: 'prometheus',
   promtool: 'prometheus',
