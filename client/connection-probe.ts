@@ -6,6 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import tls from 'node:tls';
 import { pemOptions } from '../lib/host/pem.ts';
+import { allowsPurpose } from '../lib/host/trust-anchors.ts';
 import { type Address, socketAddress } from './address.ts';
 import { connectionOptions, type TlsOptions } from './tls.ts';
 
@@ -16,8 +17,6 @@ const GREETING = Buffer.concat([
 ]);
 const TLS_ALERT = 0x15;
 const SETTINGS_FRAME = 4;
-/** clientAuth and anyExtendedKeyUsage (RFC 5280, 4.2.1.12). */
-const FOR_CLIENTS: ReadonlySet<string> = new Set(['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']);
 
 export const SPEAKS_TLS = 'the server expects TLS on this port, but the client connected without TLS';
 export const SPEAKS_NO_TLS = 'the server does not use TLS on this port';
@@ -92,10 +91,11 @@ async function withTls(address: Address, options: TlsOptions, left: () => number
 function refusal({ cert }: TlsOptions, alert: string | undefined): string {
   if (cert === undefined) return WANTS_CERTIFICATE;
   try {
-    const { validTo, validFrom, subject, issuer, keyUsage } = new X509Certificate(Buffer.from(cert as string));
+    const certificate = new X509Certificate(Buffer.from(cert as string));
+    const { validTo, validFrom, subject, issuer } = certificate;
     if (Date.parse(validTo) < Date.now()) return `${REFUSES_CERTIFICATE}: it expired on ${validTo}`;
     if (Date.parse(validFrom) > Date.now()) return `${REFUSES_CERTIFICATE}: it is not valid until ${validFrom}`;
-    if (keyUsage !== undefined && !keyUsage.some((purpose) => FOR_CLIENTS.has(purpose))) {
+    if (!allowsPurpose(certificate, 'client')) {
       return `${REFUSES_CERTIFICATE}: its extended key usage does not allow client authentication`;
     }
     const names = `${oneLine(subject)}, issued by ${oneLine(issuer)}`;

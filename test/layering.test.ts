@@ -96,7 +96,7 @@ const allowed: Record<string, readonly string[]> = {
   'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
 
   'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2'],
-  'server/transport/tls': ['server/config', 'core/errors.ts'],
+  'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
   'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
 
   // The file format alone: what the buckets mean is the business of the snapshots.
@@ -283,6 +283,7 @@ const allowed: Record<string, readonly string[]> = {
     'server/programs/start',
     'server/member/discovery',
     'server/config',
+    'lib/host',
     'lib/flags',
     'core',
   ],

@@ -1,6 +1,7 @@
 /** The certificates and private key of a TLS client. */
 import { createSecureContext } from 'node:tls';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { type TrustOptions, trustOptions } from './trust-anchors.ts';
 
 export interface Pem {
   /** PEM of the authorities that may sign the server's certificate; those of the system if absent. */
@@ -39,10 +40,10 @@ export function checkPem({ ca, cert, key }: Pem): void {
 }
 
 /** The options of node:tls for a new connection. */
-export function pemOptions(pem: Pem = {}): { ca?: Buffer; cert?: Buffer; key?: Buffer } {
+export function pemOptions(pem: Pem = {}): Partial<TrustOptions> & { cert?: Buffer; key?: Buffer } {
   const { ca, cert, key } = pem.reload?.() ?? pem;
   return {
-    ...(ca && { ca: Buffer.from(ca) }),
+    ...(ca && trustOptions(Buffer.from(ca).toString())),
     ...(cert && { cert: Buffer.from(cert) }),
     ...(key && { key: Buffer.from(key) }),
   };

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type Server } from 'node:tls';
 import { type Logger, messageOf } from '../host/log.ts';
+import { trustOptions } from '../host/trust-anchors.ts';
 
 /** Interval at which the files are read again, in milliseconds. */
 const REREAD_MS = 10_000;
@@ -25,8 +26,10 @@ interface TlsContents {
 /** Throws if a file cannot be read, or if the key does not belong to the certificate. */
 export function readTls({ cert, key, clientCa }: TlsFiles): TlsContents {
   const ca = clientCa === undefined ? undefined : readFileSync(clientCa, 'utf8');
+  // Node would fall back to the system's CAs, and so accept almost every public certificate.
+  if (ca?.includes('CERTIFICATE-----') === false) throw new Error(`${clientCa} contains no certificate in PEM format`);
   const own = { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
-  const options: TlsContents = { ...own, ...(ca && { ca }), minVersion: 'TLSv1.2' };
+  const options: TlsContents = { ...own, ...(ca && trustOptions(ca)), minVersion: 'TLSv1.2' };
   createSecureContext(options);
   return options;
 }

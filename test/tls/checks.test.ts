@@ -1,6 +1,7 @@
 import type { AddressInfo } from 'node:net';
 import { connect, type Socket } from 'node:net';
-import type { PeerCertificate } from 'node:tls';
+import { Duplex } from 'node:stream';
+import { connect as connectTls, type PeerCertificate } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { openSslCiphers } from '../../server/config/cipher-suites.ts';
@@ -54,6 +55,20 @@ async function openServer(policy: object, limits: Partial<HandshakeLimits> = {})
 }
 
 describe('handshakes', () => {
+  it('are explained when the client rejects the certificate, with any OpenSSL version', async () => {
+    const { port, refused } = await openServer({});
+    // A fatal bad_certificate alert, as Go sends it (RFC 8446, 6).
+    const alert = Buffer.of(0x15, 3, 3, 0, 2, 2, 42);
+    const socket = connect(port, '127.0.0.1').on('error', () => {});
+    const firstFlight = new Duplex({ read() {}, write: (hello: Buffer) => void socket.write(hello) });
+    const client = connectTls({ socket: firstFlight, maxVersion: 'TLSv1.2' }).on('error', () => {});
+    socket.once('data', () => socket.write(alert));
+    await until(() => refused.length > 0);
+    socket.destroy();
+    client.destroy();
+    expect(refused[0]!.reason).toMatch(/^the client rejected this member's certificate/);
+  });
+
   it('are closed after the timeout', async () => {
     const { refused, idle } = await openServer({}, { handshakeTimeoutMs: 50 });
     const socket = await idle();

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import type { RequestOptions } from 'node:https';
 import { z } from 'zod';
 import { UsageError } from '../../../core/util/usage-error.ts';
+import { trustOptions } from '../../../lib/host/trust-anchors.ts';
 import { objectOf } from '../../../model/json.ts';
 import { type AccessOptions, type ApiAccess, type ExecPlugin, findAccess, type Material } from './kubeconfig.ts';
 
@@ -44,7 +45,7 @@ export class Credentials {
     const [ca, cert, key, token] = await Promise.all([access.ca, access.cert, access.key, access.token].map(load));
     const issued = access.exec && !token && !cert ? await this.#issue(access.exec, ca) : undefined;
     return {
-      ca,
+      ...(ca && trustOptions(ca)),
       cert: issued?.clientCertificateData || cert,
       key: issued?.clientKeyData || key,
       token: (issued?.token ?? token)?.trim(),

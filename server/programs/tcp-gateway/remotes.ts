@@ -4,6 +4,7 @@
  */
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { trustOptions } from '../../../lib/host/trust-anchors.ts';
 
 export interface RemoteAddress {
   readonly host: string;
@@ -94,7 +95,7 @@ export class Remotes {
           : connectTls({
               host,
               port,
-              ...(proof.ca === undefined ? {} : { ca: proof.ca }),
+              ...(proof.ca === undefined ? {} : trustOptions(proof.ca)),
               ...serverName(proof.serverName ?? host),
             });
       const settle = (error?: Error) => {

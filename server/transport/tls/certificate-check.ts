@@ -2,7 +2,9 @@
  * Checks a certificate after the TLS handshake: its chain, revocation and allowed names. Returns a readable reason for
  * each rejection. OpenSSL has already verified the signatures.
  */
+import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, type DetailedPeerCertificate, type PeerCertificate, type TLSSocket } from 'node:tls';
+import { allowsPurpose } from '../../../lib/host/trust-anchors.ts';
 import type { Tls } from './tls.ts';
 
 /** Certificates of a chain that are checked for revocation; real chains are shorter. */
@@ -22,8 +24,16 @@ export function clientRejection(
   if (!tls.policy.demandCertificate) return undefined;
   // Without a client certificate, Node returns an empty object.
   if (certificate?.raw === undefined) return 'the client presented no certificate';
-  if (!socket.authorized) return chainReason(String(socket.authorizationError), certificate);
+  if (!socket.authorized && !isPinned(certificate, tls))
+    return chainReason(String(socket.authorizationError), certificate);
   return revokedReason(certificate as DetailedPeerCertificate, tls) ?? nameReason(certificate, tls);
+}
+
+/** Whether the CA file lists the client's own certificate, which a Node.js server accepts only if it is self-signed. */
+function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: Tls): boolean {
+  const certificate = new X509Certificate(raw);
+  const isCurrent = Date.parse(certificate.validFrom) <= Date.now() && Date.now() <= Date.parse(certificate.validTo);
+  return ca.includes(certificate.toString()) && isCurrent && allowsPurpose(certificate, 'client');
 }
 
 /** The reason why the certificate does not belong to the dialed server; undefined if it does. */

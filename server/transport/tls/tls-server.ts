@@ -101,7 +101,9 @@ function handshakeReason(
   limits: HandshakeLimits,
   tls: Tls,
 ): Pick<Refusal, 'reason' | 'harmless'> {
-  switch (error.code) {
+  // OpenSSL 3.2 renamed the SSLv3 alerts.
+  const code = error.code?.replace('SSL/TLS_ALERT', 'SSLV3_ALERT');
+  switch (code) {
     case 'ECONNRESET':
     case 'EPIPE':
       return { reason: 'the client disconnected during the handshake', harmless: true };
@@ -119,7 +121,7 @@ function handshakeReason(
     // Programs in Go give this reason for everything that is wrong with a certificate.
     case 'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE':
     case 'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED':
-      return { reason: `the client rejected this member's certificate: ${certificateFault(tls, error.code)}` };
+      return { reason: `the client rejected this member's certificate: ${certificateFault(tls, code)}` };
     default:
       return { reason: `the TLS handshake failed: ${(error as { reason?: string }).reason ?? error.message}` };
   }

@@ -4,6 +4,7 @@
  */
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate, SecureVersion, TlsOptions } from 'node:tls';
+import { trustOptions } from '../../../lib/host/trust-anchors.ts';
 import { serverRejection } from './certificate-check.ts';
 import type { Credentials } from './credentials.ts';
 
@@ -103,7 +104,7 @@ export class Tls {
     return {
       minVersion,
       maxVersion,
-      ...(ca === undefined ? {} : { ca: [...ca] }),
+      ...(ca === undefined ? {} : trustOptions(ca.join(''))),
       ...(ciphers === undefined ? {} : { ciphers }),
     };
   }
