@@ -1,9 +1,10 @@
 /** A read-only client of the Kubernetes API. */
 import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
+import type { Status } from 'kubernetes-types/meta/v1.js';
 import { ROSTER_VERSION } from '../../../core/util/roster-version.ts';
 import { messageOf } from '../../../lib/host/log.ts';
-import { onAbort } from '../../../lib/host/wait.ts';
+import { onAbort, sleep } from '../../../lib/host/wait.ts';
 import { objectOf, scalarText } from '../../../model/json.ts';
 import type { Credentials } from './credentials.ts';
 
@@ -17,16 +18,22 @@ export const API_LIMITS = {
   /** A watch has no heartbeat, so it is short, and its orderly end shows that no event was lost. */
   watchSeconds: 5,
   watchSilenceMs: 9_000,
+  /** As in client-go. */
+  throttledRetries: 10,
+  retryAfterMs: 60_000,
 };
 
 export class ApiError extends Error {
   override name = 'ApiError';
   /** The HTTP status; undefined if there was no valid response. */
   readonly status: number | undefined;
+  /** Set if the server is throttling requests. The same request can be repeated after this delay. */
+  readonly retryAfterMs: number | undefined;
 
-  constructor(message: string, status?: number) {
+  constructor(message: string, status?: number, retryAfterMs?: number) {
     super(message);
     this.status = status;
+    this.retryAfterMs = retryAfterMs;
   }
 }
 
@@ -59,10 +66,15 @@ export class ApiClient implements KubernetesApi {
   }
 
   async get(path: string, query: Query, signal: AbortSignal): Promise<unknown> {
-    try {
-      return JSON.parse(await this.#readBody(await this.#open(path, query, this.#limits.requestSilenceMs, signal)));
-    } catch (error) {
-      throw this.#describe(error, path);
+    const { requestSilenceMs, throttledRetries } = this.#limits;
+    for (let retries = 0; ; retries++) {
+      try {
+        return JSON.parse(await this.#readBody(await this.#open(path, query, requestSilenceMs, signal)));
+      } catch (error) {
+        const failure = this.#describe(error, path);
+        if (failure.retryAfterMs === undefined || retries === throttledRetries) throw failure;
+        await sleep(failure.retryAfterMs, signal);
+      }
     }
   }
 
@@ -118,7 +130,11 @@ export class ApiClient implements KubernetesApi {
     if (status === 200) return response;
     if (status === 401) this.#credentials.renew();
     const { message } = objectOf(await this.#readBody(response));
-    throw new ApiError(`${status} ${scalarText(message) || statusMessage}`, status);
+    throw new ApiError(
+      `${status} ${scalarText(message) || statusMessage}`,
+      status,
+      toRetryDelay(status, response.headers['retry-after']),
+    );
   }
 
   async #readBody(response: IncomingMessage): Promise<string> {
@@ -132,8 +148,8 @@ export class ApiClient implements KubernetesApi {
   }
 
   #describe(error: unknown, path: string): ApiError {
-    const status = error instanceof ApiError ? error.status : undefined;
-    return new ApiError(`cannot read ${this.#credentials.server}${path}: ${messageOf(error)}`, status);
+    const { status, retryAfterMs }: Partial<ApiError> = error instanceof ApiError ? error : {};
+    return new ApiError(`cannot read ${this.#credentials.server}${path}: ${messageOf(error)}`, status, retryAfterMs);
   }
 }
 
@@ -141,6 +157,12 @@ export class ApiClient implements KubernetesApi {
 function parseEvent(line: string): WatchEvent {
   const event = JSON.parse(line) as WatchEvent;
   if (event.type !== 'ERROR') return event;
-  const { code, message } = event.object as { code?: number; message?: string };
-  throw new ApiError(`${code} ${message}`, code);
+  const { code, message, details } = event.object as Status;
+  throw new ApiError(`${code} ${message}`, code, toRetryDelay(code, details?.retryAfterSeconds));
+}
+
+/** Other statuses, even with Retry-After, may mean that the server has been restored or is too far behind. */
+function toRetryDelay(status: number | undefined, seconds: string | number | undefined): number | undefined {
+  if (status !== 429) return undefined;
+  return Math.min(Math.max(Number(seconds) || 0, 1) * 1_000, API_LIMITS.retryAfterMs);
 }

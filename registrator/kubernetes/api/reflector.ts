@@ -25,6 +25,8 @@ export class Reflector<T> {
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
   #round = new AbortController();
   #isListed = false;
+  /** The resource version of the copy. */
+  #version = '';
   #pageAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(api: KubernetesApi, resource: Resource<T>, events: ReflectorEvents<T>) {
@@ -52,22 +54,24 @@ export class Reflector<T> {
     this.#round.abort();
   }
 
-  /** Lists again after any failure, because a restored API server may accept a resource version that it never had. */
+  /** Lists again after any failure but throttling, because a restored API server may accept a resource version that it never had. */
   async run(stop: AbortSignal): Promise<void> {
     onAbort(stop, () => this.#round.abort());
     while (!stop.aborted) {
       this.#round = new AbortController();
       const { signal } = this.#round;
       try {
-        await this.#watch(await this.#list(signal), signal);
+        await this.#list(signal);
+        while (!signal.aborted)
+          await this.#watch(signal).catch((error: unknown) => this.#waitIfThrottled(error, signal));
       } catch (error) {
         if (!signal.aborted) this.#events.onFailure(error);
-        await sleep(this.#backoff.next(), signal);
+        await sleep(this.#nextDelay(error), signal);
       }
     }
   }
 
-  async #list(signal: AbortSignal): Promise<string> {
+  async #list(signal: AbortSignal): Promise<void> {
     const onPage = (): void => {
       this.#pageAtMs = performance.now();
     };
@@ -76,28 +80,36 @@ export class Reflector<T> {
     for (const key of this.#objects.keys()) if (!objects.has(key)) this.#set(key, undefined);
     for (const [key, object] of objects) this.#set(key, object);
     this.#isListed = true;
+    this.#version = version;
     this.#events.onConfirmed();
-    return version;
   }
 
-  async #watch(listedVersion: string, signal: AbortSignal): Promise<void> {
-    let version = listedVersion;
-    while (!signal.aborted) {
-      const startedMs = performance.now();
-      for await (const event of this.#api.watch(this.#resource.path, version, signal)) {
-        const object = event.object as ApiObject;
-        if (!object.metadata?.resourceVersion) throw new ApiError(`${this.#resource.path} sent an invalid event`);
-        version = object.metadata.resourceVersion;
-        if (event.type === 'DELETED') this.#set(keyOf(object), undefined);
-        else if (event.type !== 'BOOKMARK') this.#set(keyOf(object), this.#resource.reduce(object));
-        checkCount(this.#resource, this.#objects.size);
-      }
-      if (performance.now() - startedMs < WATCH_MS_MIN) await sleep(this.#backoff.next(), signal);
-      else {
-        this.#backoff.reset();
-        this.#events.onConfirmed();
-      }
+  async #watch(signal: AbortSignal): Promise<void> {
+    const startedMs = performance.now();
+    for await (const event of this.#api.watch(this.#resource.path, this.#version, signal)) {
+      const object = event.object as ApiObject;
+      if (!object.metadata?.resourceVersion) throw new ApiError(`${this.#resource.path} sent an invalid event`);
+      this.#version = object.metadata.resourceVersion;
+      if (event.type === 'DELETED') this.#set(keyOf(object), undefined);
+      else if (event.type !== 'BOOKMARK') this.#set(keyOf(object), this.#resource.reduce(object));
+      checkCount(this.#resource, this.#objects.size);
     }
+    if (performance.now() - startedMs < WATCH_MS_MIN) await sleep(this.#backoff.next(), signal);
+    else {
+      this.#backoff.reset();
+      this.#events.onConfirmed();
+    }
+  }
+
+  /** Rethrows any other error. */
+  async #waitIfThrottled(error: unknown, signal: AbortSignal): Promise<void> {
+    if (!(error instanceof ApiError) || error.retryAfterMs === undefined) throw error;
+    this.#events.onFailure(error);
+    await sleep(this.#nextDelay(error), signal);
+  }
+
+  #nextDelay(error: unknown): number {
+    return Math.max(this.#backoff.next(), (error instanceof ApiError && error.retryAfterMs) || 0);
   }
 
   #set(key: string, object: T | undefined): void {
