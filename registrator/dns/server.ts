@@ -1,12 +1,12 @@
 /** The DNS server: receives queries over UDP and TCP, and has them answered by the zone. */
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
-import { createServer, isIPv6, type Server, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { isLoopback } from '../address/host.ts';
 import { type Query, readQuery, TCP_BYTES_MAX, writeReply, writeTruncated } from './message.ts';
 import { QueryCounts, type Transport } from './query-counts.ts';
 import { RateLimit } from './rate-limit.ts';
 import { udpBytesFor } from './udp-size.ts';
+import { listenUdp, type UdpSockets } from './udp-sockets.ts';
 import type { Zone } from './zone.ts';
 
 /** Limit on TCP connections. Further ones are closed at once. */
@@ -38,24 +38,22 @@ export async function serveDns(
     const tcp = createServer((socket) => follow(socket, zone, connections, counts));
     tcp.maxConnections = TCP_CONNECTIONS_MAX;
     const chosen = await listenTcp(tcp, host, port);
-    const udp = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
+    const limit = new RateLimit();
+    let udp: UdpSockets;
     try {
-      await bindUdp(udp, host, chosen);
+      udp = await listenUdp({ host, port: chosen }, (bytes, client, reply) => {
+        const query = readQuery(bytes);
+        if (query === undefined) return;
+        whenPrepared(query, zone, () => {
+          const response = answerDatagram(query, zone, unmapped(client.address), limit, counts);
+          if (response !== undefined) reply(response);
+        });
+      });
     } catch (error) {
       tcp.close();
-      udp.close();
       if (port !== 0 || attempt === PORT_ATTEMPTS) throw error;
       continue;
     }
-    const limit = new RateLimit();
-    udp.on('message', (bytes, client) => {
-      const query = readQuery(bytes);
-      if (query === undefined) return;
-      whenPrepared(query, zone, () => {
-        const response = answerDatagram(query, zone, unmapped(client.address), limit, counts);
-        if (response !== undefined && tcp.listening) udp.send(response, client.port, client.address, () => {});
-      });
-    });
     return {
       port: chosen,
       async close() {
@@ -143,16 +141,5 @@ function listenTcp(server: Server, host: string, port: number): Promise<number> 
     // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
     server.on('error', reject);
     server.listen(port, host, () => resolve((server.address() as { port: number }).port));
-  });
-}
-
-function bindUdp(socket: UdpSocket, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    socket.once('error', reject);
-    socket.bind(port, host, () => {
-      // A later error, such as an unreachable client, concerns one response only.
-      socket.off('error', reject).on('error', () => {});
-      resolve();
-    });
   });
 }

@@ -1,0 +1,72 @@
+/**
+ * Listens for datagrams so that each reply comes from the address that was asked, as clients require (RFC 2181, 4.1). A
+ * wildcard socket replies from the address of the outgoing route, and Node.js cannot choose another. So each of the host's
+ * addresses gets its own socket, and the wildcard socket covers the rest.
+ */
+import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
+import { once } from 'node:events';
+import { isIPv6 } from 'node:net';
+import { networkInterfaces } from 'node:os';
+
+/** Interval at which the host's addresses are listed again. */
+const RESCAN_MS = 2_000;
+/** Limit on the addresses with their own socket. */
+export const ADDRESSES_MAX = 256;
+
+export type DatagramHandler = (bytes: Buffer, client: RemoteInfo, reply: (response: Buffer) => void) => void;
+
+export interface UdpSockets {
+  close(): void;
+}
+
+/** Link-local addresses are left to the wildcard socket, whose route is their interface. */
+function listHostAddresses(): string[] {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
+}
+
+/** Rejects if it cannot listen on `host`. */
+export async function listenUdp(
+  { host, port }: { host: string; port: number },
+  onDatagram: DatagramHandler,
+  listAddresses: () => string[] = listHostAddresses,
+): Promise<UdpSockets> {
+  const isWildcard = host === '0.0.0.0' || host === '::';
+  const sockets = new Map<string, Socket>();
+  const close = (address: string): void => {
+    sockets.get(address)?.close();
+    sockets.delete(address);
+  };
+  const bind = async (address: string): Promise<void> => {
+    const socket = createSocket({ type: isIPv6(address) ? 'udp6' : 'udp4', reuseAddr: isWildcard });
+    sockets.set(address, socket);
+    // A later error, such as an unreachable client, concerns one response only.
+    socket.on('error', () => {});
+    socket.on('message', (bytes, client) =>
+      onDatagram(bytes, client, (response) => {
+        if (sockets.get(address) === socket) socket.send(response, client.port, client.address, () => {});
+      }),
+    );
+    await once(socket.bind(port, address), 'listening').catch((error: unknown) => {
+      close(address);
+      throw error;
+    });
+  };
+  const rescan = async (): Promise<void> => {
+    const usable = listAddresses().filter((address) => host === '::' || !isIPv6(address));
+    const wanted = new Set([host, ...usable.slice(0, ADDRESSES_MAX)]);
+    for (const address of sockets.keys()) if (!wanted.has(address)) close(address);
+    await Promise.all([...wanted].filter((address) => !sockets.has(address)).map(bind));
+  };
+  // An address can be unusable for a moment, such as a new IPv6 address. The next scan tries again.
+  const tryRescan = (): Promise<void> => rescan().catch(() => {});
+  await bind(host);
+  if (isWildcard) await tryRescan();
+  const timer = isWildcard ? setInterval(() => void tryRescan(), RESCAN_MS).unref() : undefined;
+  return {
+    close() {
+      clearInterval(timer);
+      for (const address of sockets.keys()) close(address);
+    },
+  };
+}
