@@ -1,5 +1,6 @@
 /**
- * Parses names within the domain. They are Consul's, and each may be followed by the datacenter:
+ * Parses names within the domain. They are Consul's, and each may be followed by the datacenter, or by the labels
+ * `default.ns`, `default.ap` and `DATACENTER.dc`:
  *
  * - `NAME.service` and `TAG.NAME.service`;
  * - `_NAME._tcp.service` (or `_udp`, or a tag), also without `service`;
@@ -31,7 +32,17 @@ export function parseName(written: string, domain: string, datacenter: string): 
   if (!name.endsWith(`.${domain}`)) return undefined;
   const labels = name.slice(0, -domain.length - 1).split('.');
   const parsed = parseLabels(labels);
-  return parsed.kind === 'unknown' && labels.at(-1) === datacenter ? parseLabels(labels.slice(0, -1)) : parsed;
+  return parsed.kind === 'unknown' ? parseLabels(withoutLocality(labels, datacenter)) : parsed;
+}
+
+/** Removes the trailing labels that select this datacenter. A keyword alone is the parent of such names. */
+function withoutLocality(labels: readonly string[], datacenter: string): readonly string[] {
+  if (labels.at(-1) === datacenter) return labels.slice(0, -1);
+  let rest = labels;
+  for (const [keyword, local] of Object.entries({ dc: datacenter, ap: 'default', ns: 'default' })) {
+    if (rest.at(-1) === keyword && (rest.length === 1 || rest.at(-2) === local)) rest = rest.slice(0, -2);
+  }
+  return rest;
 }
 
 function parseLabels(labels: readonly string[]): ZoneName {

@@ -46,12 +46,16 @@ describe('names', () => {
       '_web._blue.eu',
       '_web._tcp',
       '0a000007.addr.eu',
+      'web.service.eu.dc',
+      'web.service.default.ns',
+      'blue.web.service.default.ns.default.ap.eu.dc',
     ]) {
       expect(ask(`${name}.consul`), name).toEqual(['10.0.0.7']);
     }
-    for (const parent of ['eu', 'service.eu', 'node', 'lan.node', '_tcp'])
+    for (const parent of ['eu', 'service.eu', 'node', 'lan.node', '_tcp', 'dc', 'eu.dc', 'ns.eu.dc', 'default.ap'])
       expect(ask(`${parent}.consul`), parent).toEqual([]);
-    expect(ask('web.service.dc1.consul')).toBe('NXDOMAIN');
+    for (const other of ['dc1', 'dc1.dc', 'staging.ns', 'staging.ap.eu.dc', 'west.peer'])
+      expect(ask(`web.service.${other}.consul`), other).toBe('NXDOMAIN');
   });
 
   it('keep similar services and tags apart, even if one is failing', async () => {
