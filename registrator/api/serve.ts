@@ -8,6 +8,7 @@ import type { ApiSources } from '../consul/agent/sources.ts';
 import type { ListMembers } from '../consul/catalog/access.ts';
 import { DEFAULT_DATACENTER, provideDatacenter } from '../consul/datacenter.ts';
 import { consulRoutes } from '../consul/routes.ts';
+import { rejectOtherTenants } from '../consul/tenancy.ts';
 import { unavailableRoutes } from '../consul/unavailable.ts';
 import { WAITING_MAX, type Waits } from '../consul/waits.ts';
 import { endpoints } from '../operate/http.ts';
@@ -56,6 +57,7 @@ export function serveApi(
   app.use(provideDatacenter(datacenter));
   app.use(limitMostBodies);
   app.route('/', guard);
+  app.use('/v1/*', rejectOtherTenants);
   app.on('GET', PACED, paceWith(waits.pacer));
   // Heartbeats must not wait behind a flood of reads.
   app.on(['PUT', 'POST', 'DELETE'], PACED, paceWith(new Pacer()));

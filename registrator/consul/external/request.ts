@@ -7,6 +7,7 @@ import { readJson } from '../../api/body.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { plainFields } from '../definition/schema.ts';
 import { refuseOtherDatacenter } from '../query.ts';
+import { rejectOtherTenantFields } from '../tenancy.ts';
 
 const text = z.string().nullish();
 const strings = z.record(z.string(), z.string()).nullish();
@@ -101,7 +102,9 @@ function toCheck(given: z.infer<typeof check>, node: string, registeredId: strin
 }
 
 async function read<T extends Pick<Removal, 'datacenter'>>(context: Context, schema: z.ZodType<T>): Promise<T> {
-  const result = schema.safeParse(Object(plainFields(await readJson(context))));
+  const body = Object(plainFields(await readJson(context))) as Record<string, unknown>;
+  rejectOtherTenantFields(body, body.service, body.check, body.checks);
+  const result = schema.safeParse(body);
   if (result.success) {
     refuseOtherDatacenter(context, result.data.datacenter || undefined);
     return result.data;

@@ -5,6 +5,7 @@ import type { KeyValue } from '../../../core/wire/messages.ts';
 import { parseGoDuration } from '../../../lib/flags/duration.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { plainFields } from '../definition/schema.ts';
+import { rejectOtherTenantFields } from '../tenancy.ts';
 import { type OnDamaged, parseRecord } from './damaged.ts';
 import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
 
@@ -70,6 +71,7 @@ export function sessionOf(body: unknown, id: string, node: string): NewSession {
     throw new Refusal(400, 'Request decode failed: expected a JSON object');
   }
   const fields = plainFields(body) as Record<string, unknown>;
+  rejectOtherTenantFields(fields, fields.servicechecks);
   const text = (name: string): string => {
     const value = fields[name] ?? '';
     if (typeof value === 'string') return value;

@@ -2,6 +2,7 @@
 import { type Context, Hono } from 'hono';
 import { messageOf } from '../../../lib/host/log.ts';
 import { Refusal } from '../../api/refusal.ts';
+import { rejectOtherTenantFields } from '../tenancy.ts';
 import { entryView, kvJson, parseWhole, WholeNumber } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';
 import { answerError, type KvParts, limitValues } from './parts.ts';
@@ -75,6 +76,7 @@ function operationOf(given: unknown, root: string, refuse: (reason: string) => R
       return [name.toLowerCase(), value as unknown];
     }),
   );
+  rejectOtherTenantFields(fields);
   const text = (name: string): string => {
     const value = fields[name] ?? '';
     if (typeof value === 'string') return value;
