@@ -13,6 +13,7 @@ import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 
 /** Limit on the partials and included files of one template, including nested ones. */
 export const PARTIALS_MAX = 100;
+const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 const MISSING = 'missing';
 const SERVICE_CALL = /\{\{[^{}]{0,200}\bservice\s/;
 
@@ -53,6 +54,14 @@ interface CachedTemplate {
   template: CompiledTemplate;
 }
 
+/** Some editors add a byte order mark, which nginx and other programs would reject in the output. */
+async function readTemplateFile(path: string): Promise<Buffer> {
+  const content = await readWholeFile(path);
+  return content.subarray(0, BYTE_ORDER_MARK.length).equals(BYTE_ORDER_MARK)
+    ? content.subarray(BYTE_ORDER_MARK.length)
+    : content;
+}
+
 async function stampOf(path: string): Promise<string> {
   const found = await statFile(path).catch(() => undefined);
   return found === undefined ? MISSING : `${found.mtimeMs}:${found.size}:${found.ino}`;
@@ -83,7 +92,7 @@ export class TemplateCache {
     if (cached !== undefined) await settled(path);
     const stamps = new Map([[path, await stampOf(path)]]);
     this.#failed.set(path, stamps);
-    const contents = new Contents(await readWholeFile(path));
+    const contents = new Contents(await readTemplateFile(path));
     await this.#readOthers(path, contents, stamps, engine);
     const emptied = cached && contents.emptied(cached.contents);
     if (emptied !== undefined) {
@@ -185,7 +194,7 @@ export class TemplateCache {
     for (const ending of endings) {
       const stamp = await stampOf(file + ending);
       stamps.set(file + ending, stamp);
-      if (stamp !== MISSING) return readWholeFile(file + ending);
+      if (stamp !== MISSING) return readTemplateFile(file + ending);
     }
     return undefined;
   }

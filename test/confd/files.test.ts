@@ -285,6 +285,12 @@ describe('partials', () => {
       })
       .toString();
 
+  it('lose their byte order mark, as the template does', async () => {
+    await writeFile(join(folder, 'main'), '\ufeffa{{> end}}');
+    await writeFile(join(folder, 'end'), '\ufeffb\ufeff');
+    expect(render(await new TemplateCache(folder).load(join(folder, 'main')))).toBe('ab\ufeff');
+  });
+
   it('are files in the templates folder, and are compiled again when they change', async () => {
     const cache = new TemplateCache(folder);
     const write = (name: string, text: string) => writeFile(join(folder, name), text);
