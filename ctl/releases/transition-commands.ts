@@ -19,23 +19,25 @@ import { endCanary, type PublishFlags, publish } from './publish.ts';
 import { loadConfiguration, openReader, openStore, parsePlace, requireRelease } from './releases.ts';
 
 export function addTransitionCommands(config: Command, context: Context): void {
-  const add = (name: string, description: string): Command =>
+  const add = (name: string, description: string, usage = '<prefix>[@N] [options]'): Command =>
     takesBytes(config.command(`${name} [args...]`))
-      .usage('<prefix> [options]')
+      .usage(usage)
       .description(description);
   const addWriting = (command: Command): Command =>
     command
       .option('--plan', 'preview the changes; exit with code 2 if there are any')
       .option('--force', 'overwrite all drift (changes made outside a release)')
       .option('--keys-only', 'hide values, which may contain secrets');
-  addWriting(add('promote', 'Rolls out the canary release to all instances')).action(
+  addWriting(add('promote', 'Rolls out the canary release to all instances; with @N, only if it is release N')).action(
     async (args: string[], flags: PublishFlags) => promote(context, await load(context, 'promote', args), flags),
   );
-  add('abort', 'Returns the canary instances to the stable release').action(async (args: string[]) => {
-    const state = requireCanary(await load(context, 'abort', args));
-    await endCanary(context, state, state.record.release, {});
-  });
-  const rollback = add('rollback', 'Restores the values of an earlier release, as a new release');
+  add('abort', 'Returns the canary instances to the stable release; with @N, only if the canary is release N').action(
+    async (args: string[]) => {
+      const state = requireCanary(await load(context, 'abort', args));
+      await endCanary(context, state, state.record.release, {});
+    },
+  );
+  const rollback = add('rollback', 'Restores the values of an earlier release, as a new release', '<prefix> [options]');
   addWriting(
     rollback.option('--to <n>', 'release number (default: the previous stable release)', integer('to')),
   ).action(async (args: string[], flags: PublishFlags & { to?: number }) =>
@@ -54,15 +56,19 @@ async function load(
   if (name === undefined || args.length > 1)
     throw new CommandError(`config ${command} requires one prefix`, Exit.BAD_ARGUMENTS);
   const { prefix, release } = parsePlace(name);
-  if (release !== undefined) {
-    const failure = new CommandError(`config ${command} requires a prefix without @${release}`, Exit.BAD_ARGUMENTS);
-    if (command === 'rollback') failure.hint = `use --to ${release}`;
+  if (release !== undefined && command === 'rollback') {
+    const failure = new CommandError(`config rollback requires a prefix without @${release}`, Exit.BAD_ARGUMENTS);
+    failure.hint = `use --to ${release}`;
     throw failure;
   }
   await refuseMistyped(context, name);
   const configuration = await loadConfiguration(context, prefix);
-  if (configuration.kind !== 'unreleased') return configuration;
-  throw new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
+  if (configuration.kind === 'unreleased')
+    throw new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
+  const canary = release === undefined ? undefined : requireCanary(configuration).canary.release;
+  if (canary !== release)
+    throw new CommandError(`the canary of ${shownKey(prefix)} is release ${canary}, not ${release}`);
+  return configuration;
 }
 
 function requireCanary(state: ReleasedState): CanaryState {

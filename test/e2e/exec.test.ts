@@ -100,6 +100,23 @@ it('takes a Python and a shell program through a crashing canary, a good one, an
   for (const { wrapper } of restarted) expect(await wrapper.gone).toBe(3);
 });
 
+it('promotes and aborts PREFIX@N only if N is the canary', async () => {
+  await publish('pool=10');
+  await new Wrapper(['exec'], ['sh', '-c', SHELL]).prints('10');
+  await poll(readRunning).toEqual([1]);
+  for (const [command, release] of [
+    ['abort', 2],
+    ['promote', 3],
+  ] as const) {
+    await publish(`pool=${release}`, '--canary', '1');
+    const stderr = expect.stringContaining(`is release ${release}, not ${release - 1}`);
+    expect(await ctl('config', command, `${P}@${release - 1}`)).toMatchObject({ code: 1, stderr });
+    expect(await ctl('config', command, `${P}@${release}`)).toMatchObject({ code: 0 });
+    expect(await ctl('config', command, `${P}@${release}`)).toMatchObject({ code: 1 });
+  }
+  expect((await ctl('get', `${P}pool`, '--print-value-only')).stdout).toBe('3\n');
+});
+
 it('returns to the stable release if a canary crashes during an outage', async () => {
   await publish('pool=10');
   const wrapper = new Wrapper(['exec'], ['sh', '-c', SHELL]);
