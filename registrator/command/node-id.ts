@@ -23,8 +23,8 @@ export function nodeId(chosen: string | undefined, stateDir: string | undefined,
   if (id === stored) return id;
   try {
     mkdirSync(stateDir, { recursive: true });
-    // Renaming replaces the file as a whole, even if the machine stops in between.
-    writeFileSync(`${path}.tmp`, `${id}\n`);
+    // Without the flush, a power loss could leave an empty file after the rename.
+    writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
     renameSync(`${path}.tmp`, path);
   } catch (error) {
     throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
@@ -40,6 +40,8 @@ function readStored(path: string): string | undefined {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw new UsageError(`--state-dir: cannot read the node ID: ${messageOf(error)}`);
   }
+  // Versions before 0.4.0 could leave an empty file.
+  if (text === '') return undefined;
   try {
     return hostPart(text);
   } catch {

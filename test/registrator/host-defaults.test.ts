@@ -24,6 +24,12 @@ describe('the node id', () => {
     expect(nodeId(undefined, state, 'h3')).toBe('n1');
   });
 
+  it('is stored again if a power loss has left the file empty', async () => {
+    await writeFile(join(folder, 'node-id'), '');
+    expect(nodeId(undefined, folder, 'h1')).toBe('h1');
+    expect(nodeId(undefined, folder, 'h2')).toBe('h1');
+  });
+
   it('is refused if the stored text cannot be part of a key, or the directory cannot be used', async () => {
     await writeFile(join(folder, 'node-id'), 'a/b\n');
     expect(() => nodeId(undefined, folder, 'h1')).toThrow(
