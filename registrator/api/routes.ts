@@ -6,14 +6,13 @@
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../agent.ts';
 import { fullName } from '../desired.ts';
+import { STORE_WAIT_MS, waitForStore } from '../operate/store-wait.ts';
 import type { Service } from '../service.ts';
 import { readJson } from './body.ts';
 import { Refusal } from './refusal.ts';
 import type { Registration } from './registration.ts';
 import type { Registered, Registrations } from './registrations.ts';
 
-/** Limit on the wait for the store before a change is answered, in milliseconds. */
-const STORE_WAIT_MS = 5_000;
 /** Limit on the text of a reported status, in characters. */
 export const OUTPUT_CHARS_MAX = 4_096;
 
@@ -58,7 +57,7 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     }
     const reason = (context.req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
     registrations.report(`${name}/${id}`, STATUS[word as keyof typeof STATUS], reason);
-    return context.text('ok\n');
+    return context.text('ok\n', word !== 'fail' || (await waitForStore(agent, name)) ? 200 : 202);
   });
   return app;
 }

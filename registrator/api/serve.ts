@@ -4,6 +4,7 @@ import type { Readers } from '../../client/mirror/report.ts';
 import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent.ts';
+import type { DnsAddress } from '../consul/agent/parts.ts';
 import type { ApiSources } from '../consul/agent/sources.ts';
 import type { ListMembers } from '../consul/catalog/access.ts';
 import { DEFAULT_DATACENTER, provideDatacenter } from '../consul/datacenter.ts';
@@ -39,6 +40,7 @@ export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   readonly readers?: () => Readers;
   readonly hasLeader: () => Promise<boolean>;
   readonly listMembers?: ListMembers | undefined;
+  readonly dnsAddress?: DnsAddress | undefined;
 }
 
 /** `more` holds additional routes. Rejects if the server cannot listen on the address. */
@@ -47,7 +49,16 @@ export function serveApi(
   sources: ApiSources,
   address: ListenAddress,
   more: Hono,
-  { waits, guard, hasLeader, listMembers, readers, datacenter = DEFAULT_DATACENTER, ...options }: ApiOptions,
+  {
+    waits,
+    guard,
+    hasLeader,
+    listMembers,
+    dnsAddress,
+    readers,
+    datacenter = DEFAULT_DATACENTER,
+    ...options
+  }: ApiOptions,
 ): Promise<Listener> {
   const app = new Hono();
   app.onError((error, context) => {
@@ -62,7 +73,7 @@ export function serveApi(
   // Heartbeats must not wait behind a flood of reads.
   app.on(['PUT', 'POST', 'DELETE'], PACED, paceWith(new Pacer()));
   app.route('/', serviceRoutes(agent, sources.registrations));
-  app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers }));
+  app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers, dnsAddress }));
   app.route('/', endpoints(agent, { readers }));
   app.route('/', more);
   app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));

@@ -155,7 +155,18 @@ export async function openServers(
     }
     if (kv !== undefined) found.route('/', kv.routes);
     const hasLeader = leaderCheck(agent, store, layouts);
-    const settings = { allowedHosts, tls, log, waits, guard, readers, hasLeader, listMembers, datacenter };
+    const settings = {
+      allowedHosts,
+      tls,
+      log,
+      waits,
+      guard,
+      readers,
+      hasLeader,
+      listMembers,
+      datacenter,
+      dnsAddress: dnsListen,
+    };
     for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
   }
   const copied = async (flag: string): Promise<ServiceLookup> => {

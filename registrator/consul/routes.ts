@@ -24,7 +24,7 @@ const CHANGES = [
 export function consulRoutes(
   agent: RunningAgent,
   sources: ApiSources,
-  shared: Pick<AgentParts, 'waits' | 'hasLeader' | 'listMembers'>,
+  shared: Pick<AgentParts, 'waits' | 'hasLeader' | 'listMembers' | 'dnsAddress'>,
 ): Hono {
   const app = new Hono().basePath('/v1');
   const parts = { agent, ...sources, services: new LocalServices(agent, sources), ...shared };

@@ -16,6 +16,7 @@ import {
 import type { RunningAgent } from '../agent.ts';
 import { REPORTED_FAILURE } from '../health/heartbeats.ts';
 import { agentMetrics, type ServerCounts } from './metrics.ts';
+import { waitForStore } from './store-wait.ts';
 
 /** Limit on the reason in a heartbeat, in characters. */
 const REASON_CHARS_MAX = 1_000;
@@ -78,14 +79,14 @@ export function endpoints(
       context.text('not supported with --kubernetes; use rosterctl service drain\n', 409),
     );
   }
-  app.put('/services/:name/:id/:word{pass|fail|maintenance}', (context) => {
+  app.put('/services/:name/:id/:word{pass|fail|maintenance}', async (context) => {
     const { name, id, word } = context.req.param();
     const service = `${name}/${id}`;
     if (!agent.services().has(service)) return context.text(`service ${service} not found\n`, 404);
     const reason = (context.req.query('reason') ?? '').slice(0, REASON_CHARS_MAX);
     if (word === 'maintenance') agent.maintain(service, true);
     else agent.heartbeat(service, word === 'pass' ? '' : reason || REPORTED_FAILURE);
-    return context.text('ok\n');
+    return context.text('ok\n', word === 'pass' || (await waitForStore(agent, name)) ? 200 : 202);
   });
   app.delete('/services/:name/:id/maintenance', (context) => {
     const { name, id } = context.req.param();

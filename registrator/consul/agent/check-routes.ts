@@ -6,11 +6,12 @@ import { Refusal } from '../../api/refusal.ts';
 import type { Registered } from '../../api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';
+import { waitForStore } from '../../operate/store-wait.ts';
 import { type Defined, fromRequest } from '../definition/form.ts';
 import { type ConsulService, plainFields, readConsulCheck, withChecks } from '../definition/schema.ts';
 import { CHECK_FIELDS } from '../filter-fields.ts';
 import { consulJson, hostCheckView } from '../views.ts';
-import { type AgentParts, selected, synced } from './parts.ts';
+import { type AgentParts, selected } from './parts.ts';
 import { checkViews } from './views.ts';
 
 const REPORTS = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
@@ -46,7 +47,7 @@ export function checkRoutes(parts: AgentParts): Hono {
     } else if (registrations.byCheck(id) === undefined) await hostChecks.register(check);
     else
       throw new Refusal(409, `the check ID ${JSON.stringify(id)} is already used by a service; choose a different ID`);
-    await synced(agent);
+    await waitForStore(agent);
     return context.body(null);
   });
   app.put('/agent/check/deregister/:id{.+}', async (context) => {
@@ -60,7 +61,7 @@ export function checkRoutes(parts: AgentParts): Hono {
         })),
       );
     }
-    await synced(agent);
+    await waitForStore(agent);
     return context.body(null);
   });
   app.put('/agent/check/:word{pass|warn|fail}/:id{.+}', async (context) => {
@@ -105,5 +106,5 @@ async function report(
   if (!check.hasTtl) throw new Refusal(500, `CheckID ${JSON.stringify(id)} does not have associated TTL`);
   const before = check.status;
   check.report(status, output.slice(0, OUTPUT_CHARS_MAX));
-  if (check.status !== before) await synced(agent);
+  if (check.status !== before) await waitForStore(agent);
 }

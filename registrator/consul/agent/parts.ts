@@ -12,7 +12,10 @@ import type { Waits } from '../waits.ts';
 import type { HostChecks } from './host-checks.ts';
 import type { LocalServices } from './local-services.ts';
 
-const SYNC_WAIT_MS = 1_000;
+export interface DnsAddress {
+  readonly host: string;
+  readonly port: number;
+}
 
 export interface AgentParts {
   readonly agent: RunningAgent;
@@ -22,11 +25,7 @@ export interface AgentParts {
   readonly waits: Waits;
   readonly hasLeader: () => Promise<boolean>;
   readonly listMembers?: ListMembers | undefined;
-}
-
-/** Like Consul, the agent tries to update the catalog before it answers, but accepts a change during an outage. */
-export async function synced(agent: RunningAgent): Promise<void> {
-  if (agent.writes.trouble === '') await agent.flush(SYNC_WAIT_MS);
+  readonly dnsAddress?: DnsAddress | undefined;
 }
 
 /** Returns the values by their names: those for which `?filter=` is true. */

@@ -2,13 +2,15 @@
 import { Hono } from 'hono';
 import { ROSTER_VERSION } from '../../../core/util/roster-version.ts';
 import { defaultReason } from '../../../model/services/consul-view.ts';
+import { formatEndpoint } from '../../../model/services/instance.ts';
 import type { RunningAgent } from '../../agent.ts';
 import type { CatalogNode } from '../../catalog/node.ts';
+import { waitForStore } from '../../operate/store-wait.ts';
 import { SERVER_PORT, sortBy } from '../catalog/entries.ts';
 import { datacenterOf } from '../datacenter.ts';
 import { refuseOtherDatacenter } from '../query.ts';
 import { consulJson, nodeId } from '../views.ts';
-import { type AgentParts, readReason, readSwitch } from './parts.ts';
+import { type AgentParts, type DnsAddress, readReason, readSwitch } from './parts.ts';
 
 /** Clients compare this with the releases that introduced a feature. */
 const CONSUL_VERSION = '1.20.0';
@@ -16,7 +18,7 @@ const SERF_STATUS = { alive: 1, failed: 4 } as const;
 
 type Member = Pick<CatalogNode, 'name' | 'address' | 'isServer' | 'isAlive'>;
 
-export function selfRoutes({ agent, hasLeader, listMembers, hostChecks }: AgentParts): Hono {
+export function selfRoutes({ agent, hasLeader, listMembers, hostChecks, dnsAddress }: AgentParts): Hono {
   const app = new Hono();
   app.use('/status/*', (context, next) => {
     refuseOtherDatacenter(context);
@@ -26,7 +28,7 @@ export function selfRoutes({ agent, hasLeader, listMembers, hostChecks }: AgentP
     consulJson(context, (await hasLeader()) ? `127.0.0.1:${SERVER_PORT}` : ''),
   );
   app.get('/status/peers', (context) => consulJson(context, [`127.0.0.1:${SERVER_PORT}`]));
-  app.get('/agent/self', (context) => consulJson(context, selfView(agent, datacenterOf(context))));
+  app.get('/agent/self', (context) => consulJson(context, selfView(agent, datacenterOf(context), dnsAddress)));
   app.get('/agent/members', async (context) => {
     const members: readonly Member[] = (await listMembers?.(context)) ?? [ownMember(agent)];
     const views = sortBy(members, ({ name }) => name).map((member) => memberView(member, datacenterOf(context)));
@@ -34,6 +36,7 @@ export function selfRoutes({ agent, hasLeader, listMembers, hostChecks }: AgentP
   });
   app.put('/agent/maintenance', async (context) => {
     await hostChecks.maintain(readSwitch(context), readReason(context) || defaultReason('node'));
+    await waitForStore(agent);
     return context.body(null);
   });
   return app;
@@ -43,7 +46,7 @@ function ownMember({ node: { name, details } }: RunningAgent): Member {
   return { name, address: details.address ?? '127.0.0.1', isServer: details.isServer ?? false, isAlive: true };
 }
 
-function selfView(agent: RunningAgent, datacenter: string): object {
+function selfView(agent: RunningAgent, datacenter: string, dns: DnsAddress | undefined): object {
   const member = ownMember(agent);
   return {
     Config: {
@@ -58,7 +61,17 @@ function selfView(agent: RunningAgent, datacenter: string): object {
     Member: memberView(member, datacenter),
     Meta: agent.node.details.meta,
     Coord: null,
-    DebugConfig: {},
+    // Nomad detects features by these. As in Consul, -1 means that a port is disabled.
+    DebugConfig: {
+      DNSPort: dns?.port ?? -1,
+      DNSAddrs:
+        dns === undefined
+          ? []
+          : ['tcp', 'udp'].map((scheme) => `${scheme}://${formatEndpoint({ ip: dns.host, port: dns.port })}`),
+      ConnectEnabled: false,
+      GRPCPort: -1,
+      GRPCTLSPort: -1,
+    },
     // `consul info` prints these.
     Stats: {
       agent: { services: String(agent.services().size) },

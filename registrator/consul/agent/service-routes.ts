@@ -7,6 +7,7 @@ import { readJson } from '../../api/body.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { deregister, refuseDenied } from '../../api/routes.ts';
 import { fullName } from '../../desired.ts';
+import { waitForStore } from '../../operate/store-wait.ts';
 import { datacenterOf } from '../datacenter.ts';
 import { fromRequest } from '../definition/form.ts';
 import { readConsulService, withChecks } from '../definition/schema.ts';
@@ -14,7 +15,7 @@ import { SERVICE_FIELDS } from '../filter-fields.ts';
 import { readBlocking, readFlag } from '../query.ts';
 import { consulJson, hostCheckView } from '../views.ts';
 import { clientGone } from '../waits.ts';
-import { type AgentParts, readReason, readSwitch, selected, synced } from './parts.ts';
+import { type AgentParts, readReason, readSwitch, selected } from './parts.ts';
 import { aggregatedStatus, checkViews, type Known, serviceView } from './views.ts';
 
 /** Interval at which a waiting query compares the hash of a service, in milliseconds. */
@@ -101,24 +102,24 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
     // In Consul, maintenance mode is one of the existing checks.
     const replaced = replaces && registrations.byAlias(definition.id);
     if (replaced) agent.maintain(fullName(replaced.service), false);
-    await synced(agent);
+    await waitForStore(agent);
     refuseDenied(agent, definition.name);
     return context.body(null);
   });
   app.put('/agent/service/deregister/:id{.+}', async (context) => {
     await deregister(fullName(services.find(context.req.param('id')).service), agent, registrations);
-    await synced(agent);
+    await waitForStore(agent);
     return context.body(null);
   });
   app.put('/agent/service/maintenance/:id{.+}', async (context) => {
     const { service } = services.find(context.req.param('id'));
     agent.maintain(fullName(service), readSwitch(context), readReason(context));
-    await synced(agent);
+    await waitForStore(agent);
     return context.body(null);
   });
   app.put('/agent/reload', async (context) => {
     await agent.reload();
-    await synced(agent);
+    await waitForStore(agent);
     const errors = [...agent.definitionErrors(), ...agent.writes.denials.values()];
     if (errors.length > 0)
       throw new Refusal(500, `some definitions were not loaded:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}`);

@@ -27,6 +27,7 @@ export interface ApiAgentOptions extends Partial<Omit<AgentOptions, 'api'>> {
   user?: string;
   api?: ListenAddress;
   stateDir?: string;
+  dnsAddress?: { host: string; port: number };
   allowCommands?: boolean;
   /** Serve the services of all hosts, from the layout `json`. */
   discovery?: boolean;
@@ -42,6 +43,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
     user: login = '',
     api = { host: '127.0.0.1', port: 0 },
     stateDir,
+    dnsAddress,
     allowCommands = false,
     discovery,
     kv: prefix,
@@ -86,7 +88,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   if (kv !== undefined) more.route('/', kv.routes);
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   const hasLeader = leaderCheck(agent, client, layouts);
-  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader, listMembers });
+  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader, listMembers, dnsAddress });
   const url = `http://127.0.0.1:${http.port}`;
   return {
     agent,

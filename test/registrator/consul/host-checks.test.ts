@@ -29,7 +29,10 @@ beforeAll(async () => {
   store = await startStore();
   client = new Client({ endpoints: [store.endpoint] });
   stateDir = await mkdtemp(join(tmpdir(), 'roster-host-checks-'));
-  [agent, other] = await Promise.all([start({ stateDir }), start({ hostname: 'h2' })]);
+  [agent, other] = await Promise.all([
+    start({ stateDir }),
+    start({ hostname: 'h2', dnsAddress: { host: '::1', port: 8600 } }),
+  ]);
   await Promise.all([agent.agent.ready, other.agent.ready]);
   const web = { Name: 'web', Port: 80, Check: { TTL: '1h', Status: 'passing' } };
   for (const one of [agent, other]) await one.ask('PUT', '/v1/agent/service/register', web);
@@ -115,4 +118,10 @@ it('refuses more checks than the limit, and ids of other checks', async () => {
 it('accepts documents of other programs in which `host` means something else', () => {
   const { instance } = readInstance('db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}') as InstanceRecord;
   expect([instance.ip, instance.host]).toEqual(['10.0.0.1', undefined]);
+});
+
+it('tells Nomad its DNS address, and that it has no service mesh', async () => {
+  const readConfig = async (one: typeof agent) => JSON.parse((await one.ask('GET', '/v1/agent/self')).text).DebugConfig;
+  expect(await readConfig(agent)).toMatchObject({ DNSPort: -1, DNSAddrs: [], ConnectEnabled: false, GRPCPort: -1 });
+  expect(await readConfig(other)).toMatchObject({ DNSPort: 8600, DNSAddrs: ['tcp://[::1]:8600', 'udp://[::1]:8600'] });
 });
