@@ -74,6 +74,8 @@ export interface PublishedTemplate {
   readonly checkedAt?: string | undefined;
   /** What makes the service use a new file, such as `systemctl reload nginx`. */
   readonly reload?: string | undefined;
+  /** With `reload`: whether the service was confirmed to use the file that it loaded last. Left out before version 0.4.0. */
+  readonly reloadConfirmed?: boolean | undefined;
   /** When the service was last reloaded for this template. */
   readonly reloadedAt?: string | undefined;
   /** Reloads since the renderer has read the resource. */
@@ -122,7 +124,7 @@ const isAppliedList = (value: unknown): boolean =>
 export function readPublished(text: string): PublishedTemplate | undefined {
   const fields = objectOf(text);
   const { state, onDisk, prefixes, reads = [], reloads, revision = 0, runs = {}, refuses = {} } = fields;
-  const { services = {}, otherServices = {} } = fields;
+  const { services = {}, otherServices = {}, reloadConfirmed = false } = fields;
   const isValid =
     STATES.includes(state) &&
     ON_DISK.includes(onDisk) &&
@@ -130,9 +132,15 @@ export function readPublished(text: string): PublishedTemplate | undefined {
     [reloads, revision].every((value) => typeof value === 'number') &&
     TEXTS.every((name) => isOptionalString(fields[name])) &&
     isRecordOf(services, isAppliedList) &&
+    typeof reloadConfirmed === 'boolean' &&
     isAppliedList(otherServices) &&
     parseReleaseReport(runs, refuses) !== undefined;
   return isValid ? (fields as unknown as PublishedTemplate) : undefined;
+}
+
+/** Returns undefined if the file needs no reload. */
+export function isReloadConfirmed({ reload, reloadConfirmed }: PublishedTemplate): boolean | undefined {
+  return reload === undefined ? undefined : reloadConfirmed === true;
 }
 
 /** The host of the renderer that has published `key`. */

@@ -58,8 +58,11 @@ export function statusTable({ resources, files, trouble, readers }: StatusReport
       .trimEnd(),
   );
   const broken = files.map(({ error }) => `invalid resource file: ${error}`);
+  const unconfirmed = resources
+    .filter(({ reloadConfirmed }) => reloadConfirmed === false)
+    .map(({ dest }) => `${dest}: reload sent, not confirmed; set confirm_reload in its resource`);
   const troubles = trouble === undefined ? [] : [trouble];
-  return `${[...lines, ...broken, ...troubles].join('\n')}\n`;
+  return `${[...lines, ...unconfirmed, ...broken, ...troubles].join('\n')}\n`;
 }
 
 /** Returns the exit code: 1 if something has failed, the keys may be out of date or no renderer answers, otherwise 0. */

@@ -1,9 +1,10 @@
-/** Runs one reload: its action, then the probes of all affected resources. */
+/** Runs one reload: its action, its confirmation, then the probes of all affected resources. */
 
 import { type Command, type CommandResult, commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
 import type { RendererHooks } from '../events.ts';
+import type { Confirmation } from './confirmation.ts';
 import type { ReloadAction } from './reload-action.ts';
 import { type Secrecy, shownResult } from './shown-output.ts';
 
@@ -12,6 +13,9 @@ export interface ReloadSteps {
   readonly action: ReloadAction | undefined;
   /** Runtime socket of the HAProxy that uses the file. Changes of its servers then need no reload. */
   readonly haproxySocket: string | undefined;
+  /** Covers every reload of the service, including those for other resources that share the action. */
+  readonly confirmation: Confirmation | undefined;
+  /** Limits the action, and then the confirmation. */
   readonly timeoutMs: number;
   /** Minimum time between two reloads. An earlier reload is delayed. */
   readonly minIntervalMs: number;
@@ -20,6 +24,18 @@ export interface ReloadSteps {
   readonly probeTimeoutMs: number;
   /** After a failed reload, the previous files are restored and loaded again. */
   readonly rollback: boolean;
+}
+
+export interface ReloadPlan {
+  /** Describes the action. */
+  readonly text: string;
+  /** Runs the action and waits for its confirmations. */
+  act(timeoutMs: number): Promise<CommandResult>;
+  /** Those of all affected resources. */
+  readonly steps: readonly ReloadSteps[];
+  readonly dests: readonly string[];
+  /** Whether success means that the service uses all the files. */
+  readonly isConfirmed: boolean;
 }
 
 /** Delay between two attempts of a probe. */
@@ -38,15 +54,9 @@ async function probe(command: Command, timeoutMs: number, secrecy: Secrecy): Pro
   }
 }
 
-/**
- * Runs `act`, which `text` describes, and waits for the probes. Returns the error if any of them failed. `steps` are
- * those of all affected resources.
- */
+/** Runs the action and waits for the probes. Returns the error if any of them failed. */
 export async function reload(
-  text: string,
-  act: (timeoutMs: number) => Promise<CommandResult>,
-  steps: readonly ReloadSteps[],
-  dests: readonly string[],
+  { text, act, steps, dests, isConfirmed }: ReloadPlan,
   settings: Secrecy & { log: Logger; hooks: RendererHooks; stopping?: AbortSignal | undefined },
 ): Promise<Error | undefined> {
   const { log, hooks, stopping } = settings;
@@ -63,6 +73,7 @@ export async function reload(
   forget();
   const outcome = result.ok && error !== undefined ? error.message : result.outcome;
   hooks.onReload?.({ command: text, dests, ok: error === undefined, outcome });
-  if (error === undefined) log.info({ command: text, files: dests.length }, 'reloaded');
+  const message = isConfirmed ? 'reloaded' : 'reload sent, not confirmed';
+  if (error === undefined) log.info({ command: text, files: dests.length }, message);
   return error;
 }

@@ -3,7 +3,9 @@
  * shows whether the new files were at fault or the service.
  */
 import type { Logger } from '../../lib/host/log.ts';
+import type { CommandResult } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
+import { observe } from './confirmation.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { actionText, type ReloadAction, runAction } from './reload-action.ts';
 import type { Secrecy } from './shown-output.ts';
@@ -19,7 +21,12 @@ export interface Reloadable {
   readonly isChanging: boolean;
   /** Whether every file has the content of the last render. */
   readonly isWritten: boolean;
-  beginReload(): void;
+  /** Whether the service was confirmed to use the files that it loaded last. */
+  readonly isConfirmed: boolean;
+  /** The service has yet to start, so an earlier confirmation no longer counts. */
+  resetConfirmation(): void;
+  /** `isConfirmed`: whether success will mean that the service uses the files. */
+  beginReload(isConfirmed: boolean): void;
   /** The reload has failed, or was too early for the present files: they are due again. */
   reloadAgain(): void;
   /** The reload has succeeded. `refusal`: for files that were restored before it, why the service refused the new ones. */
@@ -96,8 +103,10 @@ export class Reloader {
   /** Applies changes that the running service accepts without a reload. */
   async changeLive(): Promise<void> {
     for (const member of this.#members) {
-      if (member.isChanging || member.dueFiles.length === 0 || !(await member.changeLive())) continue;
-      member.beginReload();
+      // A runtime update applies only a difference, so it cannot confirm the files that it starts from.
+      const needsReload = member.reload.confirmation !== undefined && !member.isConfirmed;
+      if (member.isChanging || member.dueFiles.length === 0 || needsReload || !(await member.changeLive())) continue;
+      member.beginReload(member.isConfirmed);
       await this.#finish([member]);
     }
   }
@@ -108,6 +117,7 @@ export class Reloader {
     await this.changeLive();
     const isFirst = this.#child !== undefined && !this.#child.started && this.#isComplete;
     if (this.#action === undefined || (this.#action.kind === 'child' && this.#child === undefined)) return;
+    if (isFirst) for (const member of this.#members) member.resetConfirmation();
     // Files that are changed without a reload can wait until their update is complete.
     const due = [...this.#members].filter(
       (member) => member.dueFiles.length > 0 && (member.reload.haproxySocket === undefined || !member.isChanging),
@@ -142,14 +152,38 @@ export class Reloader {
   async #run(members: readonly Reloadable[]): Promise<Error | undefined> {
     const steps = members.map((member) => member.reload);
     const dests = members.flatMap((member) => member.dueFiles);
-    for (const member of members) member.beginReload();
-    // There is no signal, because a running reload always completes.
-    const action = this.#action!;
-    const act = (timeoutMs: number) => (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
-    const run = () => reload(actionText(action), act, steps, dests, this.#settings);
-    const error = await this.#settings.reloadSlots.run(run);
+    const confirming = this.#confirmingSteps;
+    const confirms = ({ probeCommand }: ReloadSteps): boolean => confirming.length > 0 || probeCommand !== undefined;
+    for (const member of members) member.beginReload(confirms(member.reload));
+    const plan = {
+      text: actionText(this.#action!),
+      act: (timeoutMs: number) => this.#act(confirming, timeoutMs),
+      steps,
+      dests,
+      isConfirmed: steps.length > 0 && steps.every(confirms),
+    };
+    const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     if (error !== undefined) for (const member of members) member.reloadAgain();
     return error;
+  }
+
+  /** For each distinct confirmation among all members, the steps with the longest timeout. */
+  get #confirmingSteps(): ReloadSteps[] {
+    const steps = [...this.#members].map((member) => member.reload).filter((each) => each.confirmation !== undefined);
+    steps.sort((a, b) => a.timeoutMs - b.timeoutMs);
+    return [...new Map(steps.map((each) => [JSON.stringify(each.confirmation), each])).values()];
+  }
+
+  /** Takes no signal, because a running reload always completes. */
+  async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<CommandResult> {
+    const action = this.#action!;
+    const observations = await Promise.all(
+      confirming.map((steps) => observe(steps.confirmation!, this.#child, steps.timeoutMs)),
+    );
+    const result = await (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
+    if (!result.ok) return result;
+    const results = await Promise.all(observations.map((observation) => observation()));
+    return results.find(({ ok }) => !ok) ?? result;
   }
 
   /** `refusal`: why the service refused the new files of `restored`. */

@@ -28,6 +28,7 @@ export interface DescribedTemplate {
 
 export interface DescribedReloads {
   readonly action: ReloadAction | undefined;
+  readonly isConfirmed: boolean;
   readonly count: number;
   readonly lastMs: number | undefined;
   /** Time of the next attempt, if something has failed. */
@@ -69,6 +70,7 @@ export function describeTemplate(
     writtenAt: isoTime(latest(histories.map(({ writtenAtMs }) => writtenAtMs))),
     checkedAt: isoTime(latest(histories.map(({ checkedAtMs }) => checkedAtMs))),
     reload: reloads.action && shortened(actionText(fillAction(reloads.action, dest))),
+    reloadConfirmed: reloads.action && reloads.isConfirmed,
     reloadedAt: isoTime(reloads.lastMs),
     reloads: reloads.count,
     onDisk,

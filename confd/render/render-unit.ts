@@ -37,6 +37,7 @@ export class RenderUnit implements KeyReader {
   readonly state = new ReloadState();
   readonly file: TargetFile;
   readonly history: TargetHistory;
+  readonly #duties: UnitDuties;
   readonly #settings: UnitSettings;
   readonly #failures: FailureState;
   /** Made the file on disk. */
@@ -44,6 +45,10 @@ export class RenderUnit implements KeyReader {
   /** The instances in the file on disk, and in the one that the service has loaded. */
   #writtenServices: ServiceLists | undefined;
   #appliedServices: ServiceLists | undefined;
+  /** Whether the service was confirmed to use the file that it loaded last. Undefined until the disk has been read. */
+  #isConfirmed: boolean | undefined;
+  /** Whether the running reload confirms the file if it succeeds. */
+  #isConfirming = false;
   /** The last output that was told to the history. */
   #toldVersion: string | undefined;
   /** Compare with the disk, even if the output is unchanged. */
@@ -64,6 +69,7 @@ export class RenderUnit implements KeyReader {
   ) {
     this.resourceId = resourceId;
     this.resource = resource;
+    this.#duties = duties;
     this.#settings = settings;
     const run = new TemplateRun(resource, settings, accepted, item);
     const isChecked = duties.isJudged || (resource.checkCommand ?? resource.outputFormat) !== undefined;
@@ -99,6 +105,10 @@ export class RenderUnit implements KeyReader {
     return this.state.isDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenBy);
   }
 
+  get isConfirmed(): boolean {
+    return this.#isConfirmed === true;
+  }
+
   get hasSecretReads(): boolean {
     return this.wanted.run.hasSecretReads;
   }
@@ -122,7 +132,8 @@ export class RenderUnit implements KeyReader {
     let state: UnitStatus['state'] = phase === 'loaded' ? 'in sync' : 'waiting';
     if (phase === 'written') state = 'reload pending';
     if (error !== undefined) state = 'failed';
-    return { resource: file, dest, state, revision: this.#revision, error };
+    const status = { resource: file, dest, state, revision: this.#revision, error };
+    return state === 'in sync' && this.#duties.reloads ? { ...status, reloadConfirmed: this.isConfirmed } : status;
   }
 
   /** Forces a new render and a comparison with the disk. */
@@ -182,6 +193,7 @@ export class RenderUnit implements KeyReader {
       return undefined;
     }
     const file = await this.file.stage(output, isRisky, signal);
+    this.#isConfirmed ??= this.#duties.confirms && (await this.file.wasConfirmed());
     if (!file.current.inSync) this.state.step('stage');
     return { output, file, isWritten: false };
   }
@@ -194,7 +206,7 @@ export class RenderUnit implements KeyReader {
 
   /** Completes a change that has passed all checks. */
   async settle({ output, file }: Step): Promise<void> {
-    const isDue = await this.file.settle(file);
+    const isDue = (await this.file.settle(file)) || (this.#duties.confirms && !this.isConfirmed);
     this.#finish(output);
     this.#writtenBy = output.template;
     this.#writtenServices = output.services;
@@ -247,11 +259,26 @@ export class RenderUnit implements KeyReader {
     }
   }
 
+  /** Makes the written file due again, if its reload must be confirmed. */
+  resetConfirmation(): void {
+    if (!this.#duties.confirms) return;
+    this.#isConfirmed = false;
+    this.#appliedServices = undefined;
+    this.state.step('write');
+  }
+
+  beginReload(isConfirming: boolean): void {
+    this.#isConfirming = isConfirming;
+    this.state.step('begin');
+  }
+
   /** Called when a reload has succeeded. Has no effect if the file was written again in the meantime. */
   async finishReload(): Promise<void> {
     if (this.state.reload !== 'running') return;
+    if (this.#duties.confirms) await this.file.confirm();
     await this.file.accept();
     this.state.step('load');
+    this.#isConfirmed = this.#isConfirming;
     this.#appliedServices = this.#writtenServices;
     this.#accept(this.#writtenBy);
     if (this.#failures.failure?.stage === 'reload') this.#failures.clear();

@@ -52,6 +52,7 @@ export class ResourceSet implements Reloadable {
           resource.checkCommand !== undefined ||
           resource.reload.haproxySocket !== undefined),
       isJudged: reloads || resource.together,
+      confirms: reloads && resource.reload.confirmation !== undefined,
     };
     this.#targets = resource.templates.map(
       (template) => new TemplateTargets(resource.id, template, duties, settings, templates, accepted),
@@ -81,6 +82,13 @@ export class ResourceSet implements Reloadable {
 
   get isWritten(): boolean {
     return !this.failed && this.#units.every((unit) => unit.state.isWritten);
+  }
+
+  get isConfirmed(): boolean {
+    const units = this.#units;
+    // With `for_each`, the last file may have been removed.
+    if (units.length === 0) return this.resource.reload.confirmation !== undefined;
+    return units.every((unit) => unit.isConfirmed);
   }
 
   get dueFiles(): string[] {
@@ -134,7 +142,8 @@ export class ResourceSet implements Reloadable {
   /** Describes each template for `--publish`. `folder`: the one with the resource files. */
   describe(folder: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
     const { action } = this.resource.reload;
-    const reloads = { action, count: this.#reloads, lastMs: this.#reloadedAtMs, retryAtMs };
+    const { isConfirmed } = this;
+    const reloads = { action, isConfirmed, count: this.#reloads, lastMs: this.#reloadedAtMs, retryAtMs };
     return this.#targets.map((targets) => describeTemplate(targets, folder, reloads, index));
   }
 
@@ -245,8 +254,12 @@ export class ResourceSet implements Reloadable {
     }
   }
 
-  beginReload(): void {
-    for (const unit of this.#dueUnits) unit.state.step('begin');
+  resetConfirmation(): void {
+    for (const unit of this.#units) unit.resetConfirmation();
+  }
+
+  beginReload(isConfirmed: boolean): void {
+    for (const unit of this.#dueUnits) unit.beginReload(isConfirmed);
   }
 
   countReload(): void {

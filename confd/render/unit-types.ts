@@ -31,6 +31,8 @@ export interface UnitSettings extends FileSettings {
 export interface UnitDuties extends FileDuties {
   /** Something besides the target's own checks may refuse its content: a reload, or files that change together with it. */
   readonly isJudged: boolean;
+  /** Even an unchanged file needs a reload until one has been confirmed. */
+  readonly confirms: boolean;
 }
 
 export interface UnitStatus {
@@ -39,4 +41,6 @@ export interface UnitStatus {
   state: 'waiting' | 'in sync' | 'reload pending' | 'failed';
   revision: number;
   error: Failure | undefined;
+  /** Whether the service was confirmed to use the file. Set while the file is in sync, if it has a reload method. */
+  reloadConfirmed?: boolean;
 }

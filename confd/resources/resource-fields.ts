@@ -73,6 +73,8 @@ const reloadFields = {
   reload_signal: signal.optional(),
   reload_signal_scope: z.enum(SIGNAL_SCOPES).optional(),
   haproxy_socket: z.string().min(1).optional(),
+  confirm_reload: z.enum(['nginx', 'haproxy', 'status']).optional(),
+  nginx_pid_file: z.string().min(1).optional(),
   min_reload_interval: duration.optional(),
   probe_cmd: laterCommand.optional(),
   probe_cmd_timeout: duration.optional(),

@@ -7,6 +7,7 @@ import { parseToml } from '../../lib/formats/toml.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { selectedVariables } from '../keys/backends/environment.ts';
 import { effectivePrefix, inScope, normalPath, type PrefixMode } from '../keys/scope.ts';
+import type { Confirmation, NginxLocation } from '../reload/confirmation.ts';
 import { fillCommand } from '../reload/placeholders.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
@@ -158,14 +159,39 @@ function reloadAction(own: SharedFields): ReloadAction | undefined {
   return first === undefined ? undefined : actions[first];
 }
 
+/** Returns undefined if the action does not identify a process. */
+function nginxLocation(action: ReloadAction): NginxLocation | undefined {
+  if (action.kind === 'process') return { kind: 'pidFile', path: action.pidFile };
+  if (action.kind === 'container') return { kind: 'container', name: action.name };
+  return action.kind === 'child' ? { kind: 'child' } : undefined;
+}
+
+function confirmation(own: SharedFields, action: ReloadAction | undefined): Confirmation | undefined {
+  const { confirm_reload: kind, nginx_pid_file: pidFile, haproxy_socket: socket } = own;
+  const location = action && nginxLocation(action);
+  if (pidFile !== undefined && (kind !== 'nginx' || location !== undefined)) {
+    throw new Error('nginx_pid_file: requires confirm_reload = "nginx" with reload_cmd or reload_url');
+  }
+  if (kind === 'nginx') return { kind, location: location ?? { kind: 'pidFile', path: pidFile ?? '/run/nginx.pid' } };
+  if (kind === 'haproxy') {
+    if (socket === undefined) throw new Error('confirm_reload: "haproxy" requires haproxy_socket');
+    return { kind, socket };
+  }
+  if (kind === 'status' && action?.kind !== 'command' && action?.kind !== 'http') {
+    throw new Error('confirm_reload: "status" requires reload_cmd or reload_url, because a signal has no result');
+  }
+  return kind && { kind };
+}
+
 function reloadSteps(own: SharedFields): ReloadSteps {
   const action = reloadAction(own);
-  for (const name of ['probe_cmd', 'rollback', 'haproxy_socket'] as const) {
+  for (const name of ['probe_cmd', 'rollback', 'haproxy_socket', 'confirm_reload'] as const) {
     if (own[name] && action === undefined) throw new Error(`${name}: requires a reload method, such as reload_cmd`);
   }
   return {
     action,
     haproxySocket: own.haproxy_socket,
+    confirmation: confirmation(own, action),
     timeoutMs: own.reload_cmd_timeout ?? 60_000,
     minIntervalMs: own.min_reload_interval ?? 0,
     probeCommand: own.probe_cmd,

@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { Secrecy } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
+import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
 import { checkFile, checkFormat } from './file-check.ts';
 import { guardContent, guardSize } from './guards.ts';
 import { maskedFile } from './masked-file.ts';
@@ -193,6 +194,18 @@ export class TargetFile {
   /** Called when the file on disk is accepted: the service uses it, or none has to. */
   accept(): Promise<void> {
     return this.#clean(this.#dest, false);
+  }
+
+  /** Whether the reload of the file on disk was confirmed, possibly by an earlier run. Call {@link stage} first. */
+  wasConfirmed(): Promise<boolean> {
+    return isRecordedAsConfirmed(this.#dest);
+  }
+
+  /** Called when the service is confirmed to use the file on disk. Never rejects. */
+  async confirm(): Promise<void> {
+    await recordConfirmed(this.#dest).catch((error: unknown) => {
+      this.#settings.log.warn({ dest: this.#dest, error: messageOf(error) }, 'cannot record the confirmed reload');
+    });
   }
 
   /** Returns the last accepted content, if any is kept, and the current one. */

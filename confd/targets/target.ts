@@ -4,7 +4,7 @@
  *
  * Files beside `<dest>`: the stage file `.<dest>.<16 hex digits>`, and `.<dest>.roster-pending`, which exists from
  * before the swap until the reload has succeeded. If a crash prevents the reload, it runs at the next start.
- * previous.ts adds another file.
+ * previous.ts and confirmed.ts add one file each.
  */
 import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Client for the part of the Docker Engine API that the registrator needs: ping, list, inspect, events and commands in
- * a container, over a unix socket, TCP or TLS. Podman's compatible socket works, too.
+ * Client for the part of the Docker Engine API that Roster needs: ping, list, inspect, events, and a container's
+ * commands, processes and log, over a unix socket, TCP or TLS. Podman's compatible socket works, too.
  */
 import { Agent, type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
@@ -116,6 +116,12 @@ export interface SwarmService {
 export interface SwarmTask {
   ServiceID: string;
   Status?: { State?: string };
+}
+
+export interface LogLine {
+  /** RFC 3339 with nanoseconds, so it sorts as a string. */
+  readonly time: string;
+  readonly text: string;
 }
 
 /** An open event stream. */
@@ -315,6 +321,22 @@ export class DockerEngine {
     const { body } = await this.#call(`${this.#root}/exec/${encodeURIComponent(execId)}/json`, signal, false);
     const { Running, ExitCode } = parseJson(body) as { Running?: boolean; ExitCode?: number | null };
     return Running ? undefined : (ExitCode ?? -1);
+  }
+
+  /** Lists the processes of a container, with one value for each of the ps(1) `columns`. Only the last may have spaces. */
+  async top(id: string, columns: readonly string[], signal: AbortSignal): Promise<string[][]> {
+    const query = new URLSearchParams({ ps_args: `-eww -o ${columns.join(',')}` });
+    const { body } = await this.#call(`${this.#root}/containers/${encodeURIComponent(id)}/top?${query}`, signal, false);
+    return (parseJson(body) as { Processes?: string[][] | null }).Processes ?? [];
+  }
+
+  /** Returns the last `count` lines of a container's standard output and standard error. */
+  async logs(id: string, count: number, signal: AbortSignal): Promise<LogLine[]> {
+    const query = `stdout=1&stderr=1&timestamps=1&tail=${count}`;
+    const path = `${this.#root}/containers/${encodeURIComponent(id)}/logs?${query}`;
+    const { body } = await this.#call(path, signal, false);
+    // Skips the binary frame headers, which precede the lines unless the container has a terminal.
+    return [...body.matchAll(/(\d{4}-\d\d-\d\dT\S+) (.*)/g)].map(([, time, text]) => ({ time: time!, text: text! }));
   }
 
   close(): void {

@@ -1,0 +1,71 @@
+/** `confirm_reload`: finds out whether the service has loaded its files, which a delivered signal does not show. */
+import { DockerEngine, engineAddress } from '../../lib/host/docker/engine.ts';
+import { locateEngine } from '../../lib/host/docker/locate.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import type { CommandResult } from '../../lib/process/command.ts';
+import { observeHaproxy } from './haproxy-observer.ts';
+import { tailContainerLog, tailLocalLog } from './nginx-log.ts';
+import { type NginxSite, observeNginx } from './nginx-observer.ts';
+import { readByPidFile, readInContainer, readInGroup } from './nginx-processes.ts';
+import { type ChildGroup, CONFIRMED, type Observation } from './observation.ts';
+
+export type NginxLocation =
+  | { readonly kind: 'pidFile'; readonly path: string }
+  | { readonly kind: 'container'; readonly name: string }
+  | { readonly kind: 'child' };
+
+export type Confirmation =
+  | { readonly kind: 'nginx'; readonly location: NginxLocation }
+  | { readonly kind: 'haproxy'; readonly socket: string }
+  /** The result of the reload action is the confirmation. */
+  | { readonly kind: 'status' };
+
+/**
+ * Call this before the reload action, and the result after it. Neither rejects: a service that cannot be observed still
+ * gets its reload, which then counts as failed.
+ */
+export async function observe(
+  confirmation: Confirmation,
+  child: ChildGroup | undefined,
+  timeoutMs: number,
+): Promise<Observation> {
+  const failure = (error: unknown): CommandResult => ({
+    ok: false,
+    outcome: `cannot confirm the reload: ${messageOf(error)}`,
+    output: '',
+  });
+  try {
+    if (confirmation.kind === 'status') return async () => CONFIRMED;
+    const observation = await (confirmation.kind === 'haproxy'
+      ? observeHaproxy(confirmation.socket, child, timeoutMs)
+      : observeNginx(nginxSite(confirmation.location, child), timeoutMs));
+    return () => observation().catch(failure);
+  } catch (error) {
+    return async () => failure(error);
+  }
+}
+
+function nginxSite(location: NginxLocation, child: ChildGroup | undefined): NginxSite {
+  if (location.kind === 'pidFile') {
+    const { path } = location;
+    return { place: `with the PID in ${path}`, read: () => readByPidFile(path), tailLog: tailLocalLog };
+  }
+  if (location.kind === 'child') {
+    return {
+      place: 'under exec_cmd',
+      read: async () => readInGroup(child?.pid),
+      tailLog: tailLocalLog,
+      isAlive: () => child?.pid !== undefined,
+    };
+  }
+  const { name } = location;
+  const { docker, tls } = locateEngine(process.env);
+  const engine = new DockerEngine(engineAddress(docker, tls));
+  // A running reload always completes, and each call has its own timeout.
+  const { signal } = new AbortController();
+  return {
+    place: `in container ${name}`,
+    read: () => readInContainer(engine, name, signal),
+    tailLog: () => tailContainerLog(engine, name, signal),
+  };
+}

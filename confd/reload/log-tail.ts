@@ -1,0 +1,46 @@
+/** Reads what another process appends to its log file. */
+import { constants } from 'node:fs';
+import { open, stat } from 'node:fs/promises';
+
+/** Limit on one read. */
+export const READ_BYTES_MAX = 256 * 1024;
+
+/** Resolves with the complete lines that were appended since the last call. Never rejects. */
+export type LogTail = () => Promise<string[]>;
+
+/** Returns undefined unless `path` is a regular file: reading a pipe or terminal would take data from its real reader. */
+async function fileSize(path: string): Promise<number | undefined> {
+  const stats = await stat(path).catch(() => undefined);
+  return stats?.isFile() ? stats.size : undefined;
+}
+
+/** Returns an empty buffer if `path` is not a readable regular file. */
+export async function readPart(path: string, offset: number): Promise<Buffer> {
+  const length = Math.min(((await fileSize(path)) ?? 0) - offset, READ_BYTES_MAX);
+  if (length <= 0) return Buffer.alloc(0);
+  try {
+    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+    try {
+      // A positional read fails on a pipe that has replaced the file in the meantime.
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, offset);
+      return buffer.subarray(0, bytesRead);
+    } finally {
+      await file.close();
+    }
+  } catch {
+    return Buffer.alloc(0);
+  }
+}
+
+/** Starts at the current end of the file. Returns undefined if `path` is not a regular file. */
+export async function tailFile(path: string): Promise<LogTail | undefined> {
+  const size = await fileSize(path);
+  if (size === undefined) return undefined;
+  let offset = size;
+  return async () => {
+    const part = await readPart(path, offset);
+    const end = part.lastIndexOf('\n') + 1;
+    offset += end === 0 && part.length === READ_BYTES_MAX ? READ_BYTES_MAX : end;
+    return part.toString('utf8', 0, end).split('\n').slice(0, -1);
+  };
+}

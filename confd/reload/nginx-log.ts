@@ -1,0 +1,50 @@
+/** Finds the error log of a running nginx master. */
+import { isAbsolute, join } from 'node:path';
+import type { DockerEngine } from '../../lib/host/docker/engine.ts';
+import { type LogTail, readPart, tailFile } from './log-tail.ts';
+import type { Master } from './nginx-processes.ts';
+
+/** The paths that distributions compile in. Asking `nginx -V` would mean running a program named by a process title. */
+const DEFAULT_CONFIGURATION = '/etc/nginx/nginx.conf';
+const DEFAULT_LOG = '/var/log/nginx/error.log';
+/** Limit on the files that may be the log. */
+const CANDIDATES_MAX = 8;
+/** Limit on the lines of one request for a container's log. */
+const CONTAINER_LINES_MAX = 1_000;
+
+/** Lists the files that the command line and the main configuration file name as error logs. */
+export async function listLogFiles(title: string): Promise<string[]> {
+  const option = (letter: string): string | undefined => new RegExp(` -${letter} ?(\\S+)`).exec(title)?.[1];
+  const complete = (path: string): string => (isAbsolute(path) ? path : join(option('p') ?? '/', path));
+  const configuration = await readPart(complete(option('c') ?? DEFAULT_CONFIGURATION), 0);
+  const directives = `${title}\n${configuration}`.replace(/#.*/g, '').matchAll(/\berror_log\s+["']?([^\s;"']+)/g);
+  const paths = [option('e') ?? DEFAULT_LOG, ...[...directives].map(([, path]) => path!)];
+  return [...new Set(paths.map(complete))].slice(0, CANDIDATES_MAX);
+}
+
+/** Follows only the master's own lines, because `nginx -t` and other instances may write to the same file. */
+export async function tailLocalLog({ pid, title }: Master): Promise<LogTail> {
+  // nginx redirects its standard error to its log. Following that link can require CAP_SYS_PTRACE.
+  const own = await tailFile(`/proc/${pid}/fd/2`);
+  const tails = own === undefined ? await Promise.all((await listLogFiles(title)).map(tailFile)) : [own];
+  return async () => {
+    const lines = await Promise.all(tails.flatMap((tail) => tail?.() ?? []));
+    return lines.flat().filter((line) => line.includes(`] ${pid}#`));
+  };
+}
+
+/** Goes by the engine's timestamps, because its clock may differ from ours. Some log drivers cannot be read. */
+export async function tailContainerLog(engine: DockerEngine, name: string, signal: AbortSignal): Promise<LogTail> {
+  let latest: string;
+  try {
+    latest = (await engine.logs(name, 1, signal)).at(-1)?.time ?? '';
+  } catch {
+    return async () => [];
+  }
+  return async () => {
+    const lines = await engine.logs(name, CONTAINER_LINES_MAX, signal).catch(() => []);
+    const added = lines.filter(({ time }) => time > latest);
+    latest = added.at(-1)?.time ?? latest;
+    return added.map(({ text }) => text);
+  };
+}

@@ -1,0 +1,107 @@
+/**
+ * Confirms an nginx reload from its processes. A master that accepts a configuration starts new workers and then retires
+ * all previous ones. A master that rejects it logs the reason and keeps its workers.
+ */
+import { sleep } from '../../lib/host/wait.ts';
+import type { CommandResult } from '../../lib/process/command.ts';
+import type { LogTail } from './log-tail.ts';
+import type { Master, NginxProcesses } from './nginx-processes.ts';
+import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from './observation.ts';
+
+/** If nothing is in progress for this long, no reload is coming. Allows for commands that signal asynchronously. */
+export const IDLE_MS_MAX = 3_000;
+
+/** Where an nginx runs. */
+export interface NginxSite {
+  /** Completes "no nginx master process ...". */
+  readonly place: string;
+  read(): Promise<NginxProcesses>;
+  tailLog(master: Master): Promise<LogTail>;
+  /** Whether the process that starts nginx is running. Known only for `exec_cmd`. */
+  isAlive?(): boolean;
+}
+
+/** Rejects if the processes cannot be read. */
+export async function observeNginx(site: NginxSite, timeoutMs: number): Promise<Observation> {
+  const { master, pids } = await readIdle(site, timeoutMs);
+  const change = master && new WorkerChange(master, await site.tailLog(master));
+  const errors = change?.errors ?? new LoggedErrors();
+  return async () => {
+    const endMs = performance.now() + timeoutMs;
+    let activeMs = performance.now();
+    for (; performance.now() < endMs; await sleep(POLL_MS)) {
+      const current = (await site.read()).master;
+      const isAlive = site.isAlive?.();
+      if (isAlive === false) return errors.failure('nginx exited; see its output');
+      if (current !== undefined) {
+        const result = current.pid === master?.pid ? await change?.judge(current) : judgeNewMaster(current, pids);
+        if (result !== undefined) return result;
+      }
+      if (current === undefined ? isAlive : current.isBusy || change?.isRetiring(current)) activeMs = performance.now();
+      if (performance.now() - activeMs < IDLE_MS_MAX) continue;
+      if (current === undefined) return errors.failure(`found no nginx master process ${site.place}`);
+      return errors.failure('nginx rejected or did not receive the reload; see its error log');
+    }
+    return errors.failure(`nginx did not complete the reload within ${timeoutMs / 1_000} s`);
+  };
+}
+
+/** Waits for a start or reload in progress. It may have read the previous files, so its workers would prove nothing. */
+async function readIdle(site: NginxSite, timeoutMs: number): Promise<NginxProcesses> {
+  for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await sleep(POLL_MS)) {
+    const processes = await site.read();
+    if (!processes.master?.isBusy) return processes;
+  }
+  throw new Error(`nginx was still busy with an earlier reload after ${timeoutMs / 1_000} s`);
+}
+
+/** `earlier`: the processes that existed before the reload action. */
+function judgeNewMaster({ pid, isBusy, workers }: Master, earlier: readonly number[]): CommandResult | undefined {
+  if (isBusy || workers.length === 0) return undefined;
+  if (!earlier.includes(pid)) return CONFIRMED;
+  return { ok: false, outcome: 'nginx was still starting and may have read the previous files', output: '' };
+}
+
+/** Follows the workers of one master through a reload. */
+class WorkerChange {
+  readonly errors = new LoggedErrors();
+  readonly #previous: readonly number[];
+  readonly #log: LogTail;
+  /** Whether a new worker was seen beside all previous ones, so that it cannot be the replacement for a crashed one. */
+  #hasOverlapped = false;
+  #hasCrashed = false;
+  #isRejected = false;
+
+  constructor({ workers }: Master, log: LogTail) {
+    this.#previous = workers;
+    this.#log = log;
+  }
+
+  /** Whether new workers run, and previous ones have yet to stop accepting connections. */
+  isRetiring({ workers }: Master): boolean {
+    return this.#hasOverlapped && workers.some((pid) => this.#previous.includes(pid));
+  }
+
+  /** Returns undefined while the result is open. */
+  async judge({ isBusy, workers, retiring }: Master): Promise<CommandResult | undefined> {
+    const added = workers.filter((pid) => !this.#previous.includes(pid));
+    this.#hasOverlapped ||=
+      added.length > 0 && this.#previous.every((pid) => workers.includes(pid) || retiring.includes(pid));
+    if (isBusy) return undefined;
+    for (const line of await this.#log()) this.#note(line);
+    const isReplaced = added.length > 0 && added.length === workers.length;
+    if (isReplaced && this.#hasOverlapped) return CONFIRMED;
+    if (this.#isRejected) return this.errors.failure('nginx rejected the reload');
+    return isReplaced && !this.#hasCrashed ? CONFIRMED : undefined;
+  }
+
+  #note(line: string): void {
+    // Without the time and PID, a repeated failure has the same message.
+    const [, level, text = ''] = /\[(emerg|alert)\] \d+#\d+: (.*)/.exec(line) ?? [];
+    if (level === undefined) return;
+    this.errors.add(`[${level}] ${text}`);
+    this.#hasCrashed ||= /^worker process \d+ exited/.test(text);
+    // nginx retries bind() for 2.5 s, and logs "still could not bind()" if it gives up.
+    this.#isRejected ||= level === 'emerg' && !/^(?:bind|listen)\(\) .* \(98: /.test(text);
+  }
+}

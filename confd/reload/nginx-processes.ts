@@ -1,0 +1,98 @@
+/** Finds the nginx master and its workers, on this host or in a container. nginx shows their roles in process titles. */
+import { readFile } from 'node:fs/promises';
+import type { DockerEngine } from '../../lib/host/docker/engine.ts';
+import { listProcesses, readArguments } from '../../lib/process/process-table.ts';
+import { hasSignal, readStatus } from './process-status.ts';
+
+const MASTER = 'nginx: master process';
+const WORKER = 'nginx: worker process';
+const RETIRING_WORKER = 'nginx: worker process is shutting down';
+
+export interface Master {
+  readonly pid: number;
+  /** Includes its command line. */
+  readonly title: string;
+  /** Whether it is starting, reloading or about to reload. */
+  readonly isBusy: boolean;
+  /** Workers that accept connections. */
+  readonly workers: readonly number[];
+  /** Workers that only finish their open connections. */
+  readonly retiring: readonly number[];
+}
+
+export interface NginxProcesses {
+  readonly master: Master | undefined;
+  /** All processes among which the master was searched. */
+  readonly pids: readonly number[];
+}
+
+interface TitledProcess {
+  readonly pid: number;
+  readonly parent: number;
+  readonly title: string;
+}
+
+/**
+ * The master blocks SIGHUP except while it sleeps in sigsuspend(), so its signal masks show whether it has work in
+ * progress. `state` is as in ps(1).
+ */
+function isBusy(state: string, masks: readonly string[]): boolean {
+  return !state.startsWith('S') || masks.some((mask) => hasSignal(mask, 'SIGHUP'));
+}
+
+/** A worker has the master's title for a moment after the fork. */
+function findMaster<T extends TitledProcess>(processes: readonly T[]): T | undefined {
+  const titled = processes.filter(({ title }) => title.startsWith(MASTER));
+  return titled.find(({ parent }) => !titled.some(({ pid }) => pid === parent));
+}
+
+function describeMaster({ pid, title }: TitledProcess, busy: boolean, processes: readonly TitledProcess[]): Master {
+  const children = (role: string): number[] =>
+    processes.filter((each) => each.parent === pid && each.title === role).map((each) => each.pid);
+  return { pid, title, isBusy: busy, workers: children(WORKER), retiring: children(RETIRING_WORKER) };
+}
+
+/** `isCandidate` selects the processes that may be the master. */
+function readLocal(isCandidate: (process: { pid: number; group: number }) => boolean): NginxProcesses {
+  const table = listProcesses();
+  if (table.length === 0) throw new Error('confirm_reload = "nginx" requires Linux with /proc; use probe_cmd instead');
+  const withTitle = ({ pid, parent }: { pid: number; parent: number }): TitledProcess => ({
+    pid,
+    parent,
+    title: readArguments(pid).join(' ').trim(),
+  });
+  const pids = table.map(({ pid }) => pid);
+  const master = findMaster(table.filter(isCandidate).map(withTitle));
+  if (master === undefined) return { master, pids };
+  const field = readStatus(master.pid);
+  const busy = isBusy(field('State'), [field('SigBlk'), field('ShdPnd')]);
+  // Listed again, because the master may have started workers and become idle since the first list.
+  const children = listProcesses().filter(({ parent }) => parent === master.pid);
+  return { master: describeMaster(master, busy, children.map(withTitle)), pids };
+}
+
+export async function readByPidFile(path: string): Promise<NginxProcesses> {
+  // The file is missing while nginx is stopped.
+  const wanted = Number.parseInt(await readFile(path, 'utf8').catch(() => ''), 10);
+  return readLocal(({ pid }) => pid === wanted);
+}
+
+export function readInGroup(leader: number | undefined): NginxProcesses {
+  return readLocal(({ group }) => group === leader);
+}
+
+export async function readInContainer(
+  engine: DockerEngine,
+  name: string,
+  signal: AbortSignal,
+): Promise<NginxProcesses> {
+  const rows = await engine.top(name, ['pid', 'ppid', 'stat', 'blocked', 'pending', 'args'], signal);
+  const processes = rows.map(([pid, parent, state = '', blocked = '', pending = '', title = '']) => ({
+    pid: Number(pid),
+    parent: Number(parent),
+    title: title.trim(),
+    busy: isBusy(state, [blocked, pending]),
+  }));
+  const master = findMaster(processes);
+  return { master: master && describeMaster(master, master.busy, processes), pids: processes.map(({ pid }) => pid) };
+}

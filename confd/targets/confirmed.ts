@@ -1,0 +1,30 @@
+/**
+ * `.<dest>.roster-confirmed` identifies the version of a target whose reload was confirmed, so that a restarted renderer
+ * need not reload to find out. Losing it costs one reload, so it is not synced.
+ */
+import { constants } from 'node:fs';
+import { lstat, readFile, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+
+function recordPath(dest: string): string {
+  return join(dirname(dest), `.${basename(dest)}.roster-confirmed`);
+}
+
+/** Unlike a digest, this changes when the same content is written again, and reveals nothing about secrets. */
+async function identify(dest: string): Promise<string | undefined> {
+  const stats = await lstat(dest, { bigint: true }).catch(() => undefined);
+  return stats && `${stats.ino} ${stats.mtimeNs}\n`;
+}
+
+export async function isRecordedAsConfirmed(dest: string): Promise<boolean> {
+  const flag = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+  const record = await readFile(recordPath(dest), { encoding: 'utf8', flag }).catch(() => '');
+  return record === (await identify(dest));
+}
+
+/** A removed target leaves no record. */
+export async function recordConfirmed(dest: string): Promise<void> {
+  const version = await identify(dest);
+  await rm(recordPath(dest), { force: true });
+  if (version !== undefined) await writeFile(recordPath(dest), version, { flag: 'wx', mode: 0o600 });
+}
