@@ -1,5 +1,5 @@
 /** The files that a change provably updated or broke. */
-import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { createLookup } from '../parts/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
@@ -47,6 +47,8 @@ export function findEffects(change: Change): Effects {
 
 export const isReloaded = ({ report: { reloadedAt = '', writtenAt = '' } }: Effect): boolean =>
   reloadedAt !== '' && reloadedAt >= writtenAt;
+
+export const isConfirmed = ({ report }: Effect): boolean => isReloadConfirmed(report) !== false;
 
 function findReaders(change: Change): RenderedFile[] {
   const key = toLossyText(change.key);

@@ -2,8 +2,10 @@
 import { computed } from '@preact/signals';
 import { readTime } from '../../model/fleet/instance-status.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
-import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { pathOf, type Template, templates } from '../store/templates.ts';
+import { t } from '../text/text.ts';
+import { moment } from './phrase.ts';
 import { prefixes } from './services.ts';
 
 export { followTemplates as followFiles, mirror as filesMirror } from '../store/templates.ts';
@@ -26,6 +28,8 @@ export interface RenderedFile extends Template {
   /** When the file on disk last changed; undefined: it has never been written, or the renderer does not know. */
   readonly writtenAt: number | undefined;
   readonly reloadedAt: number | undefined;
+  /** Whether its last reload was sent without confirmation. */
+  readonly isUnconfirmed: boolean;
   /** The step that failed, such as `check` or `reload`, and its message. */
   readonly refused: { readonly step: string; readonly message: string } | undefined;
   /** The program that reads it, if its reload names one that is known. */
@@ -62,6 +66,7 @@ function fileOf(template: Template): RenderedFile {
       since: readTime(failedAt),
       writtenAt: readTime(writtenAt),
       reloadedAt: readTime(reloadedAt),
+      isUnconfirmed: report !== undefined && isReloadConfirmed(report) === false,
       refused: error === undefined ? undefined : { step: error.slice(0, colon), message: error.slice(colon + 2) },
       program: Object.entries(PROGRAMS).find(([name]) => action.includes(name))?.[1],
       keys: report === undefined ? [] : listKeys(report, report.reads),
@@ -89,6 +94,16 @@ const isWithin = (key: string, folder: string) =>
 /** Whether the content of the file depends on the instances of a service. */
 export function readsService(file: RenderedFile, name: string): boolean {
   return prefixes.value.some((prefix) => readsBelow(file, `${prefix.replace(/\/+$/, '')}/${name}/`));
+}
+
+/** Returns undefined if none of the files has been reloaded. */
+export function describeLastReload(all: readonly RenderedFile[]): string | undefined {
+  const times = all.flatMap(({ reloadedAt }) => reloadedAt ?? []);
+  if (times.length === 0) return undefined;
+  const time = moment(Math.max(...times));
+  return all.some(({ isUnconfirmed }) => isUnconfirmed)
+    ? t('reload sent {time}, not confirmed', { time })
+    : t('reloaded {time}', { time });
 }
 
 /** The last part of the path. */

@@ -1,7 +1,7 @@
 /** How far a change has come: from the store into files, and from there into the programs that read them. */
 import { t } from '../text/text.ts';
 import type { Change } from './changes.ts';
-import { type Effect, findEffects, isReloaded } from './effects.ts';
+import { type Effect, findEffects, isConfirmed, isReloaded } from './effects.ts';
 import { nameOf, type RenderedFile } from './files.ts';
 
 export interface Way {
@@ -20,6 +20,9 @@ export function wayOf(change: Change): Way | undefined {
   if (failed.length > 0) return { state: 'bad', text: t('Failed to update {files} on {hosts}', places(failed)) };
   if (written.length === 0) {
     return pending.length === 0 ? undefined : { state: 'go', text: t('Update pending on {hosts}', placesOf(pending)) };
+  }
+  if (!written.every(isConfirmed)) {
+    return { state: 'done', text: t('Updated {files} on {hosts}; reload not confirmed', places(written)) };
   }
   const text = written.every(isReloaded)
     ? t('Reloaded {files} on {hosts}', places(written))

@@ -13,12 +13,12 @@ import { CommandError, type Context } from '../context.ts';
 import { printable, printText } from '../output/columns.ts';
 import type { PrefixFlags, Scope, View } from './read-fleet.ts';
 import {
+  describeApplied,
   filesJson,
   instanceRecords,
   judgeFiles,
   listRenderedFiles,
   type RenderedFile,
-  summarizeFiles,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 import { listNames } from './wording.ts';
@@ -148,8 +148,8 @@ export async function applyChange(
         describeKept,
       ),
     ].map(([state, kept]) => `Still ${state}: ${listNames(kept.map(({ id }) => id))}.`),
-    removed.length > 0 && `Removed from ${summarizeFiles(removed)}.`,
-    listing.length > 0 && `Applied to ${summarizeFiles(listing)}.`,
+    ...describeApplied('Removed from', removed),
+    ...describeApplied('Applied to', listing),
   ];
   printText(context, sentences.filter(Boolean).join(' ') || 'No selected instance is drained or in maintenance.');
 }

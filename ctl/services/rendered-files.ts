@@ -4,6 +4,7 @@ import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { checkRendered, listUnusable } from '../../model/fleet/rendered.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
+import { isReloadConfirmed } from '../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 import type { View } from './read-fleet.ts';
 import type { Verdict } from './wait-until.ts';
@@ -16,6 +17,8 @@ export interface RenderedFile {
   /** A `failed` file may still succeed. Waiting does not help one that is `unconfirmed`. */
   readonly state: 'applied' | 'pending' | 'failed' | 'unconfirmed';
   readonly reason?: string;
+  /** Set for an `applied` file with a reload method. If false, the proxy may still use an earlier version. */
+  readonly reloadConfirmed?: boolean | undefined;
   /** The unhealthy or drained instances that its template has selected; with `removedIds`, only those. */
   readonly unusable?: readonly string[];
 }
@@ -45,6 +48,7 @@ export function listRenderedFiles(view: View, service: string, removedIds?: read
       path: record.dest ?? record.resource,
       ...rendered,
       state: isUnreported ? 'unconfirmed' : rendered.state,
+      reloadConfirmed: rendered.state === 'applied' ? isReloadConfirmed(record) : undefined,
     };
   });
   const using = new Set(files.map(({ node }) => node));
@@ -75,8 +79,9 @@ function checkRenderers(
   });
 }
 
-export const describeFile = ({ path = 'the renderer', node, reason = 'up to date' }: RenderedFile): string =>
-  `${path} on ${node}: ${reason}`;
+export function describeFile({ path = 'the renderer', node, reason, reloadConfirmed }: RenderedFile): string {
+  return `${path} on ${node}: ${reason ?? (reloadConfirmed === false ? 'written; reload sent, not confirmed' : 'up to date')}`;
+}
 
 /** `pending` is why the services themselves are not ready yet, if they are not. */
 export function judgeFiles(
@@ -106,7 +111,18 @@ export function summarizeFiles(files: readonly RenderedFile[]): string {
     .join('; ');
 }
 
+/** Up to two sentences: `lead`, such as `Applied to`, is claimed only for files that are known to be live. */
+export function describeApplied(lead: string, files: readonly RenderedFile[]): string[] {
+  const unconfirmed = files.filter(({ reloadConfirmed }) => reloadConfirmed === false);
+  const live = files.filter(({ reloadConfirmed }) => reloadConfirmed !== false);
+  return [
+    ...(live.length > 0 ? [`${lead} ${summarizeFiles(live)}.`] : []),
+    ...(unconfirmed.length > 0 ? [`Reload sent, not confirmed: ${summarizeFiles(unconfirmed)}.`] : []),
+  ];
+}
+
 /** One entry for each file, even if it uses several of the services. */
 export function filesJson(files: readonly RenderedFile[]): object[] {
-  return [...new Map(files.map(({ node, path }) => [`${node}\n${path}`, { node, path }])).values()];
+  const entries = files.map(({ node, path, reloadConfirmed }) => ({ node, path, reloadConfirmed }));
+  return [...new Map(entries.map((entry) => [`${entry.node}\n${entry.path}`, entry])).values()];
 }

@@ -3,7 +3,7 @@ import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import type { Context } from '../context.ts';
 import { printText } from '../output/columns.ts';
 import type { PrefixFlags, Scope } from './read-fleet.ts';
-import { filesJson, judgeFiles, listRenderedFiles, summarizeFiles } from './rendered-files.ts';
+import { describeApplied, filesJson, judgeFiles, listRenderedFiles } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 import { checkNames, count, isJson } from './wording.ts';
 
@@ -34,5 +34,5 @@ export async function waitForService(context: Context, name: string, flags: Wait
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
   if (json) context.print(JSON.stringify({ service: name, healthy, files: filesJson(files) }));
-  else printText(context, `${describe()}.${flags.rendered ? ` Applied to ${summarizeFiles(files)}.` : ''}`);
+  else printText(context, [`${describe()}.`, ...describeApplied('Applied to', files)].join(' '));
 }

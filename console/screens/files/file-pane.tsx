@@ -77,7 +77,7 @@ function Opened({ file }: { file: RenderedFile }): JSX.Element {
 }
 
 function Well({ file }: { file: RenderedFile }): JSX.Element {
-  const { host, state, program, writtenAt, reloadedAt } = file;
+  const { host, state, program, writtenAt, reloadedAt, isUnconfirmed } = file;
   const times = {
     host,
     program: program ?? t('the application'),
@@ -88,12 +88,15 @@ function Well({ file }: { file: RenderedFile }): JSX.Element {
     writtenAt === undefined
       ? t('This file has never been written on {host}.', times)
       : t('Last updated on {host} at {written}.', times);
+  const reloaded = isUnconfirmed
+    ? t('Reload sent to {program} at {reloaded}, not confirmed.', times)
+    : t('Reloaded {program} at {reloaded}.', times);
   return (
     <>
       <h1 class="title named">{nameOf(file)}</h1>
       <p class="say">
         {written}
-        {reloadedAt === undefined ? null : ` ${t('Reloaded {program} at {reloaded}.', times)}`}
+        {reloadedAt === undefined ? null : ` ${reloaded}`}
         {state === 'waiting' ? ` ${t('An update is pending.')}` : null}
       </p>
     </>

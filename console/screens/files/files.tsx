@@ -2,8 +2,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { files, filesMirror, nameOf, type RenderedFile } from '../../fleet/files.ts';
-import { moment } from '../../fleet/phrase.ts';
+import { describeLastReload, files, filesMirror, nameOf, type RenderedFile } from '../../fleet/files.ts';
 import { followFleet } from '../../fleet/problems.ts';
 import { refusalOf } from '../../fleet/said.ts';
 import { Growing } from '../../parts/growing.tsx';
@@ -158,9 +157,8 @@ function Hosts({ all, open }: ListProps): JSX.Element {
 /** The programs that read the files of a host, and when they were last reloaded. */
 function programsOf(own: readonly RenderedFile[]): string {
   const programs = [...new Set(own.flatMap(({ program }) => program ?? []))].join(t(', '));
-  const times = own.flatMap(({ reloadedAt }) => reloadedAt ?? []);
-  if (times.length === 0) return programs;
-  const reloaded = t('reloaded {time}', { time: moment(Math.max(...times)) });
+  const reloaded = describeLastReload(own);
+  if (reloaded === undefined) return programs;
   return programs === '' ? reloaded : `${programs}${t(', ')}${reloaded}`;
 }
 

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { readTime } from '../../../model/fleet/instance-status.ts';
 import { findCause } from '../../fleet/causes.ts';
 import type { Change } from '../../fleet/changes.ts';
-import { type Effect, type Effects, findEffects, isReloaded } from '../../fleet/effects.ts';
+import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
 import { followFiles, nameOf } from '../../fleet/files.ts';
 import { personOf, problems } from '../../fleet/problems.ts';
 import type { Service } from '../../fleet/services.ts';
@@ -75,9 +75,11 @@ function fileSteps({ failed, written }: Effects): Step[] {
     });
   }
   if (reloaded.length > 0) {
-    const programs = reloaded.map(({ file }) => file.program ?? file.host);
+    const programs = joined(reloaded.map(({ file }) => file.program ?? file.host));
     steps.push({
-      title: t('{programs} reloaded', { programs: joined(programs) }),
+      title: reloaded.every(isConfirmed)
+        ? t('{programs} reloaded', { programs })
+        : t('Reload sent to {programs}, not confirmed', { programs }),
       detail: last(reloaded, 'reloadedAt'),
     });
   }

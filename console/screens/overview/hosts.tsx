@@ -1,6 +1,6 @@
 /** The right side of the road: the files of each host, and the program that reads them. */
 import type { JSX } from 'preact';
-import { nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { describeLastReload, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { Icon } from '../../parts/icon.tsx';
 import { address } from '../../route.ts';
@@ -64,10 +64,8 @@ function Loaded({ files }: { files: readonly RenderedFile[] }): JSX.Element | nu
   const old = files.find(({ state, writtenAt }) => state === 'failed' && writtenAt !== undefined);
   if (old !== undefined)
     return <span class="warn">{t('Stale: updated {time}', { time: moment(old.writtenAt!) })}</span>;
-  const times = files.flatMap(({ reloadedAt }) => reloadedAt ?? []);
-  return times.length === 0 ? null : (
-    <span class="soft">{t('reloaded {time}', { time: moment(Math.max(...times)) })}</span>
-  );
+  const reloaded = describeLastReload(files);
+  return reloaded === undefined ? null : <span class="soft">{reloaded}</span>;
 }
 
 const STATES = {

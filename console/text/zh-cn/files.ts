@@ -21,6 +21,7 @@ export const files: Readonly<Record<string, string>> = {
     '此文件已不再上报：渲染器已停止，或模板资源已被删除。',
   'Last updated on {host} at {written}.': '上次于 {written} 在 {host} 上更新。',
   'This file has never been written on {host}.': '从未写入 {host}。',
+  'Reload sent to {program} at {reloaded}, not confirmed.': '已于 {reloaded} 向 {program} 发送重新加载请求，尚未确认。',
   'Reloaded {program} at {reloaded}.': '已于 {reloaded} 重新加载 {program}。',
   'the application': '应用',
   'An update is pending.': '有待完成的更新。',

@@ -86,6 +86,7 @@ export const keys: Readonly<Record<string, string>> = {
   '{file} on {hosts}': '{hosts} 上的 {file}',
   '{hosts} at {time}': '{hosts}，{time}',
   '{hosts}: {reason}': '{hosts}：{reason}',
+  'Reload sent to {programs}, not confirmed': '已向 {programs} 发送重新加载请求，尚未确认',
   '{programs} reloaded': '{programs} 已重新加载',
   '{name} is healthy': '{name} 健康',
   'trailing newline': '以换行结尾',
