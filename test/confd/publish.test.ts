@@ -60,6 +60,7 @@ describe('--publish', () => {
       writtenAt: time,
       checkedAt: time,
       reload: 'true',
+      reloadConfirmed: false,
       reloadedAt: time,
       reloads: 1,
       onDisk: 'same',

@@ -68,7 +68,7 @@ describe.skipIf(path === undefined)('causes in the console', () => {
       'templates/lb.tmpl':
         '{{range getvs "/lb/*"}}{{.}}\n{{end}}{{range getvs "/services/web/*"}}server {{.}}\n{{end}}',
       'conf.d/lb.toml': `[template]\nsrc = "lb.tmpl"\ndest = "${folder}/lb.conf"\nkeys = ["/lb", "/services/web"]
-check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\n`,
+check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "status"\n`,
     };
     for (const name of ['sd', 'templates', 'conf.d']) await mkdir(join(folder, name));
     for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);

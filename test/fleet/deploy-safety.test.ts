@@ -26,7 +26,7 @@ function startRenderer(site: Site, templates: Record<string, string>) {
     site.write(`lb/templates/${name}.tmpl`, text);
     site.write(
       `lb/conf.d/${name}.toml`,
-      `[template]\nsrc = "${name}.tmpl"\ndest = "${dest}"\nreload_cmd = "cp ${dest} ${dest}.live"\n`,
+      `[template]\nsrc = "${name}.tmpl"\ndest = "${dest}"\nreload_cmd = "cp ${dest} ${dest}.live"\nconfirm_reload = "status"\n`,
     );
   }
   return site.renderer('lb');

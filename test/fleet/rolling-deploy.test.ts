@@ -104,7 +104,7 @@ it('a rolling deploy with drain --wait and wait --rendered fails no request', as
     const { folder } = site;
     const define = (name: string, template: string, signal: string, more = '') => {
       site.write(`${name}/templates/web.tmpl`, template);
-      const reload = `if test -s ${folder}/${name}.proxy; then kill -${signal} $(cat ${folder}/${name}.proxy); fi`;
+      const reload = `kill -${signal} $(cat ${folder}/${name}.proxy)`;
       site.write(
         `${name}/conf.d/web.toml`,
         `[template]\nsrc = "web.tmpl"\ndest = "${folder}/${name}.conf"\nreload_cmd = "${reload}"\n${more}`,
@@ -112,20 +112,27 @@ it('a rolling deploy with drain --wait and wait --rendered fails no request', as
       return site.renderer(name);
     };
     await Promise.all([
-      define('nginx', nginxTemplate(nginxPort), 'HUP'),
+      define(
+        'nginx',
+        nginxTemplate(nginxPort),
+        'HUP',
+        `confirm_reload = "nginx"\nnginx_pid_file = "${folder}/nginx.pid"`,
+      ),
       define(
         'haproxy',
         haproxyTemplate(haproxyPort, `${folder}/admin.sock`),
         'USR2',
-        `haproxy_socket = "${folder}/admin.sock"`,
+        `haproxy_socket = "${folder}/admin.sock"\nconfirm_reload = "haproxy"`,
       ),
     ]);
-    await site.until('service explain web', /haproxy: up to date\n.*nginx: up to date/);
-    const start = (name: string, program: string, args: string[]) => {
-      proxies.push(spawn(program, args, { stdio: 'ignore' }));
-      site.write(`${name}.proxy`, String(proxies.at(-1)!.pid));
+    await site.until('service explain web', /haproxy: reload: .*nginx: reload: /s);
+    const start = async (name: string, port: number, program: string, args: string[]) => {
+      const proxy = spawn(program, args, { stdio: 'ignore' });
+      proxies.push(proxy);
+      await eventually(name, async () => (await request(port)) === 'old');
+      site.write(`${name}.proxy`, String(proxy.pid));
     };
-    start('nginx', nginx, [
+    await start('nginx', nginxPort, nginx, [
       '-p',
       folder,
       '-e',
@@ -135,9 +142,8 @@ it('a rolling deploy with drain --wait and wait --rendered fails no request', as
       '-c',
       `${folder}/nginx.conf`,
     ]);
-    start('haproxy', haproxy, ['-W', '-db', '-f', `${folder}/haproxy.conf`]);
-    for (const port of [nginxPort, haproxyPort])
-      await eventually('the proxy', async () => (await request(port)) === 'old');
+    await start('haproxy', haproxyPort, haproxy, ['-W', '-db', '-f', `${folder}/haproxy.conf`]);
+    await site.until('service explain web', /haproxy: up to date\n.*nginx: up to date/);
 
     let requests = 0;
     const failures: string[] = [];

@@ -61,6 +61,7 @@ export const VALID = {
     writtenAt: AT,
     checkedAt: AT,
     reload: 'true',
+    reloadConfirmed: true,
     reloadedAt: AT,
     reloads: 1,
     onDisk: 'differs',

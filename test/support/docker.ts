@@ -29,6 +29,8 @@ export interface DockerOptions {
   network?: string;
   exposed?: string[];
   stopSignal?: string;
+  /** Host directories to mount at the same paths. */
+  mounts?: string[];
   /** A health command that `/bin/sh` runs every half second. */
   health?: string;
 }
@@ -203,6 +205,7 @@ async function startContainer(api: Api, name: string, options: DockerOptions): P
       : { Healthcheck: { Test: ['CMD-SHELL', options.health], Interval: 5e8, Timeout: 1e9, Retries: 1 } }),
     HostConfig: {
       NetworkMode: options.network ?? 'roster',
+      Binds: (options.mounts ?? []).map((path) => `${path}:${path}`),
       PortBindings: Object.fromEntries(
         publish.map((port) => [port, [{ HostIp: options.hostIp ?? '127.0.0.1', HostPort: '' }]]),
       ),
