@@ -10,6 +10,7 @@ data:
     dest = "/etc/nginx/conf.d/default.conf"
     mode = "0644"
     reload_pid_file = "/tmp/nginx.pid"
+    confirm_reload = "nginx"
   upstreams.conf.hbs: |
     upstream web {
     {{#service "web"}}
@@ -38,7 +39,7 @@ spec:
       labels: { app: web-proxy }
     spec:
       automountServiceAccountToken: false
-      # The renderer signals nginx to reload, so the containers share a process namespace and run as the same user.
+      # The renderer signals and observes nginx, so the containers share a process namespace and run as the same user.
       shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true

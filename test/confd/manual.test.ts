@@ -52,7 +52,7 @@ describe('the nginx examples in docs/confd.md', () => {
     const local = (text: string) =>
       text
         .replaceAll('"nginx -t -q -c /etc/nginx/nginx.conf"', `"${run} -t -q"`)
-        .replaceAll('"nginx -s reload"', `"${run} -s reload"`)
+        .replaceAll('"nginx -s reload"', `"${run} -s reload"\nnginx_pid_file = "${files}/nginx.pid"`)
         .replaceAll('/etc/nginx', files);
     await writeFile(join(folder, 'conf.d/nginx.toml'), local(blockAfter('### Multiple files for one service', 'toml')));
     await writeFile(join(folder, 'conf.d/vhosts.toml'), local(blockAfter('### One file per key', 'toml')));
@@ -78,7 +78,7 @@ describe('the nginx examples in docs/confd.md', () => {
     try {
       const title = () => fetch(`http://127.0.0.1:${port}/`).then((response) => response.text());
       expect(await confd()).toBe(0);
-      await expect.poll(title).toBe('one');
+      expect(await title()).toBe('one');
       expect(await readFile(join(files, 'sites/example.com.conf'), 'utf8')).toContain('root /srv;');
       await client.put('/nginx/title', '"; broken');
       await client.put('/services/web/b', '127.0.0.1:8081');

@@ -60,13 +60,13 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing 
       text
         .replace(/\/etc\/(?:nginx\/nginx.conf|haproxy\/haproxy.cfg)/, config)
         .replace('/run/haproxy/admin.sock', shop.out('admin.sock'))
+        .replace('/run/nginx.pid', shop.out('nginx.pid'))
         .replace('"nginx -t', `"${program} -p OUT -e OUT/error.log -g 'pid check.pid;' -t`)
         .replace('"haproxy -c', `"${program} -c`)
         .replace(/(listen |bind :)80/, (_all, word: string) => `${word.replace(':', '')}127.0.0.1:${port}`)
         .replace('http {', 'http { access_log off;');
     const template = local(blockAfter(heading, 'go'));
-    const define = (reload: string) =>
-      shop.resource(name, local(blockAfter(heading, 'toml')).replace(/^(reload_cmd = ).*/m, `$1"${reload}"`));
+    const resource = local(blockAfter(heading, 'toml'));
     const [a, b, remote, green] = await Promise.all([
       startBackend('a', 'a'),
       startBackend('b', 'a'),
@@ -75,12 +75,12 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing 
     ]);
     await Promise.all([a({ weight: 3 }), b(), remote(), green()]);
     await shop.template(`${name}.tmpl`, template);
-    await define('true');
-    expect(await shop.renderer().once(new AbortController().signal)).toBe(0);
+    await shop.resource(name, resource);
+    expect(await shop.renderer({ syncOnly: true }).once(new AbortController().signal)).toBe(0);
     proxy = spawn(program, name === 'nginx' ? [...nginx, '-c', config] : ['-W', '-db', '-f', config], {
       stdio: 'ignore',
     });
-    await define(`kill -${name === 'nginx' ? 'HUP' : 'USR2'} ${proxy.pid}`);
+    await shop.resource(name, resource.replace('systemctl reload haproxy', `kill -USR2 ${proxy.pid}`));
     const shares = async () => {
       const counts: Record<string, number> = {};
       for (let i = 0; i < 8; i++) {
@@ -91,7 +91,7 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing 
     };
     const serves = (expected: object) => expect.poll(shares, { timeout: 20_000 }).toEqual(expected);
     await serves({ a: 6, b: 2 });
-    shop.start();
+    const renderer = shop.start();
     await a({ weight: 0 });
     await serves({ b: 8 });
     await Promise.all([a({ state: 'draining' }), b({ state: 'maintenance' })]);
@@ -102,6 +102,7 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing 
     await serves({ remote: 8 });
     await b({ weight: 1_000 });
     await serves({ b: 8 });
+    await expect.poll(() => renderer.status()).toMatchObject([{ state: 'in sync', reloadConfirmed: true }]);
     expect(shop.failures).toEqual([]);
   });
 });

@@ -117,6 +117,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     expect(await run(SETUP, 'first')).toContain('3/3 members healthy');
     await startLoad();
     await expectWorking();
+    await expect.poll(() => hosts.run(PROXY, 'ls -A /etc/nginx'), SOON).toContain('.nginx.conf.roster-confirmed');
     expect(await hosts.run(AGENT, 'systemctl is-active roster-backup.timer; ls /var/backups/roster')).toContain('.db');
     for (const user of ['agent', 'renderer', 'backup']) {
       const put = `ETCDCTL_CERT=tls/${user}/cert.pem ETCDCTL_KEY=tls/${user}/key.pem rosterctl put /config/a 1`;

@@ -33,6 +33,7 @@ keys = ["/services/web"]
 reload_cmd = "systemctl reload proxy"
 END
 cat > /etc/confd/templates/nginx.tmpl <<'END'
+error_log /var/log/nginx/checked.log;
 events {}
 http { server { listen 80; location / { return 200 "{{range gets "/services/web/*"}}{{.Value}}{{end}}"; } } }
 END
@@ -42,9 +43,12 @@ src = "nginx.tmpl"
 dest = "/etc/nginx/checked.conf"
 keys = ["/services/web"]
 check_cmd = "nginx -t -q -c {{src}}"
+reload_pid_file = "/run/nginx.pid"
+confirm_reload = "nginx"
 END
 cat > /etc/confd/templates/haproxy.tmpl <<'END'
 global
+  stats socket /run/haproxy.sock mode 600 level admin
   user haproxy
   group haproxy
   chroot /var/lib/haproxy
@@ -63,6 +67,8 @@ src = "haproxy.tmpl"
 dest = "/etc/haproxy/child.cfg"
 keys = ["/services/web"]
 exec_cmd = ["haproxy", "-W", "-f", "/etc/haproxy/child.cfg"]
+haproxy_socket = "/run/haproxy.sock"
+confirm_reload = "haproxy"
 END
 cat > /etc/systemd/system/proxy.service <<'END'
 [Service]
@@ -70,7 +76,9 @@ ExecStart=sleep infinity
 ExecReload=cp /etc/nginx/web.conf /run/loaded
 END
 systemctl daemon-reload
-systemctl start proxy`;
+systemctl start proxy
+echo 'error_log /var/log/nginx/checked.log; events {}' > /etc/nginx/checked.conf
+systemd-run --unit checked --service-type forking nginx -c /etc/nginx/checked.conf`;
 
 const isPossible = BootedSystemd.obstacle() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
 
@@ -105,6 +113,13 @@ describe.skipIf(!isPossible)('the units under systemd', () => {
     // nginx could bind port 80, and HAProxy has changed its user and root folder.
     await expect.poll(() => systemd.run('grep -c 10.0.0.7:80 /etc/nginx/checked.conf || true'), SOON).toBe('1\n');
     await expect.poll(() => systemd.run('ps -C haproxy -o user= | sort -u'), SOON).toBe('haproxy\nroot\n');
+    const records = 'ls /etc/nginx/.checked.conf.roster-confirmed /etc/haproxy/.child.cfg.roster-confirmed | wc -l';
+    await expect.poll(() => systemd.run(records).catch(() => ''), SOON).toBe('2\n');
+    // HAProxy has port 81. The sandbox hides nginx's descriptors, so the renderer finds its log by the directive.
+    await systemd.run("sed -i 's/listen 80;/& listen 81;/' /etc/confd/templates/nginx.tmpl");
+    const journal = () => systemd.run('journalctl --unit roster-confd --output cat');
+    await expect.poll(journal, SOON).toMatch(/nginx rejected the reload: \[emerg\] bind\(\) to 0.0.0.0:81 failed/);
+    await systemd.run("sed -i 's/ listen 81;//' /etc/confd/templates/nginx.tmpl");
     await systemd.run('systemctl reload roster-confd');
     await systemd.run(`systemctl stop ${UNITS.join(' ')}`);
     expect(await systemd.run('systemctl list-units --failed --plain --no-legend "roster*"')).toBe('');

@@ -8,7 +8,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../client/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import type { Actor } from '../e2e/road/stage.ts';
+import { Actor } from '../e2e/road/stage.ts';
+import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type Container, KUBERNETES, manifest, readManifests } from './manifests.ts';
 import { startRosterCommand, statusOf } from './program.ts';
@@ -115,7 +116,8 @@ describe('the Kubernetes manifests', () => {
     const ctl = (...args: string[]) => rosterctl(['--endpoints', at('roster-0', 2379), ...args]);
     const countVoters = async () => (await ctl('member', 'list')).stdout.match(/ started, .*false$/gm)?.length;
 
-    it('start three members and a renderer, whose probes answer', async () => {
+    it('start three members and a renderer, whose probes answer', async (context) => {
+      const { nginx } = requirePeers(context, 'nginx');
       await Promise.all(Array.from({ length: members.replicas }, (_, i) => startMember(`roster-${i}`)));
 
       const env = { CONFD_CONFDIR: await mountConfigMap() };
@@ -124,6 +126,11 @@ describe('the Kubernetes manifests', () => {
       const rendered = () => readFile(join(folder, 'default.conf'), 'utf8');
       expect(await rendered()).toContain('server 127.0.0.1:1 down;');
 
+      const main = `daemon off; pid nginx.pid; events {} http { access_log off; include default.conf; }`;
+      await writeFile(join(folder, 'nginx.conf'), main);
+      const server = new Actor(nginx, ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf']);
+      // Its workers would survive SIGKILL.
+      context.onTestFinished(() => server.end('SIGTERM'));
       const renderer = proxy.containers.find(({ name }) => name === 'renderer')!;
       start(renderer, 'web-proxy', env);
       await expectProbes(renderer, 'web-proxy');
@@ -161,7 +168,8 @@ describe('the Kubernetes manifests', () => {
       for (const { key, path } of items) {
         const file = join(mountPoint, '..1', path);
         await mkdir(dirname(file), { recursive: true });
-        await writeFile(file, data[key]!.replace('/etc/nginx/conf.d', folder).replace('/tmp/nginx', `${folder}/nginx`));
+        const text = data[key]!.replace('/etc/nginx/conf.d', folder).replace('/tmp/nginx', `${folder}/nginx`);
+        await writeFile(file, text.replace('listen 8080', `listen unix:${folder}/nginx.sock`));
       }
       await symlink('..1', join(mountPoint, '..data'));
       for (const name of ['conf.d', 'templates']) await symlink(`..data/${name}`, join(mountPoint, name));

@@ -51,6 +51,7 @@ const PROXY_HOST = 'lb-1';
 const NGINX_HINT = `# With a real nginx, validate and reload it here:
 # check_cmd = "nginx -t -c /etc/nginx/nginx.conf"
 # reload_cmd = "nginx -s reload"
+# confirm_reload = "nginx"
 `;
 const FILES = [
   { host: PROXY_HOST, name: 'upstreams.conf', template: UPSTREAMS, hint: NGINX_HINT },
