@@ -2,7 +2,7 @@
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename, resolve } from 'node:path';
-import { readArguments, readProcFile } from './process-table.ts';
+import { hasSignal, readArguments, readStatus } from './process-table.ts';
 
 export type Disposition = 'handled' | 'ignored' | 'default';
 
@@ -24,18 +24,13 @@ export function isShell(pid: number): boolean {
 
 /** A shell handles a signal only if its script traps it. */
 export function readDisposition(pid: number, name: NodeJS.Signals): Disposition {
-  const status = readProcFile(pid, 'status');
-  if (isInMask(status, 'SigIgn', name)) return 'ignored';
-  if (!isInMask(status, 'SigCgt', name)) return 'default';
+  const status = readStatus(pid);
+  if (hasSignal(status('SigIgn'), name)) return 'ignored';
+  if (!hasSignal(status('SigCgt'), name)) return 'default';
   const shell = readShellName(pid);
   const isAmbiguous =
-    shell !== undefined && (SHELL_WITH_OWN_HANDLERS.test(shell) || isInMask(status, 'SigCgt', 'SIGILL'));
+    shell !== undefined && (SHELL_WITH_OWN_HANDLERS.test(shell) || hasSignal(status('SigCgt'), 'SIGILL'));
   return isAmbiguous && !mentionsSignal(readScript(pid), name) ? 'default' : 'handled';
-}
-
-function isInMask(status: string, field: 'SigIgn' | 'SigCgt', name: NodeJS.Signals): boolean {
-  const mask = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? '0';
-  return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[name] - 1)) & 1n) === 1n;
 }
 
 /** Accepts the name anywhere outside comments, because traps are often set in a loop or a function. */

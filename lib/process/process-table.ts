@@ -1,5 +1,6 @@
 /** Reads Linux's process table from /proc. On other systems, the table is empty. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { constants } from 'node:os';
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -65,4 +66,15 @@ export function isRunning({ pid, startTime }: ProcessInfo): boolean {
 /** The arguments of a process, or the title that it has set. */
 export function readArguments(pid: number): string[] {
   return readProcFile(pid, 'cmdline').replace(/\0+$/, '').split('\0');
+}
+
+/** Returns the first word of each field of /proc/PID/status, or '' if the process is gone. */
+export function readStatus(pid: number): (field: string) => string {
+  const status = readProcFile(pid, 'status');
+  return (field) => new RegExp(`^${field}:\\s*(\\S+)`, 'm').exec(status)?.[1] ?? '';
+}
+
+/** `mask` is hexadecimal, as in /proc and ps(1). */
+export function hasSignal(mask: string, signal: NodeJS.Signals): boolean {
+  return (Number.parseInt(mask.slice(-8), 16) & (1 << (constants.signals[signal] - 1))) !== 0;
 }
