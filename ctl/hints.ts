@@ -1,5 +1,7 @@
 /** One-sentence hints for errors that the user can do something about. */
+
 import { type ErrorCode, GrpcStatus, type RosterError } from '../core/errors.ts';
+import { shell } from '../core/util/shell-words.ts';
 import { refusingPrefix } from '../lib/formats/schema/refusal.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
@@ -89,4 +91,4 @@ export function remedy(error: RosterError): string | undefined {
 }
 
 export const schemaHint = (prefix: string): string =>
-  `run rosterctl config schema ${prefix} to view the schema (--delete removes it)`;
+  shell`run rosterctl config schema ${[prefix]} to view the schema (--delete removes it)`;

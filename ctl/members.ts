@@ -2,7 +2,9 @@
  * What is checked before the members of a cluster change: afterwards, there may be no majority left that could take the
  * change back. Also tells how to start a new member. Both APIs use it.
  */
+
 import { lookup } from 'node:dns/promises';
+import { shell } from '../core/util/shell-words.ts';
 import { sleep } from '../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from './context.ts';
 
@@ -102,7 +104,7 @@ function separation(members: readonly Listed[], { name, urls }: Candidate): Comm
   const steps = apart.flatMap((one) => {
     const url = reachable(one);
     return [
-      `  rosterctl member update ${one.id} --peer-urls=${url}`,
+      shell`  rosterctl member update ${one.id} --peer-urls=${url}`,
       `  then restart ${one.name || one.id} with --listen-peer-urls=${url}`,
     ];
   });

@@ -233,7 +233,7 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   // The pages run in a browser.
-  console: ['model', 'lib/formats/toml.ts', 'lib/formats/schema'],
+  console: ['model', 'core/util/shell-words.ts', 'lib/formats/toml.ts', 'lib/formats/schema'],
 
   'server/programs/service-manager': [],
   // Shared by the commands that set up a host.

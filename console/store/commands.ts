@@ -1,5 +1,6 @@
 /** What the console does with keys, as it is written for a shell and for the TypeScript client. */
-import { type Bytes, CONTROL, fromText, toPath, toText } from './bytes.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
+import { type Bytes, fromText, toPath, toText } from './bytes.ts';
 import { session } from './session.ts';
 
 export interface Commands {
@@ -8,14 +9,11 @@ export interface Commands {
   readonly TypeScript: string;
 }
 
-/** Quotes a word for a POSIX shell; bytes that are not text need $'...'. */
+/** Quotes a key or value for a shell. */
 export function quoted(bytes: Bytes): string {
-  const text = toText(bytes);
-  // A terminal takes a pasted \r for the end of a command.
-  if (text === undefined || CONTROL.test(text) || text.includes('\r')) {
-    return `$'${bytes.replace(/[^ -~]|['\\]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)}'`;
-  }
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  return shellWord(
+    toText(bytes) ?? bytes.replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(0xdc00 + byte.charCodeAt(0))),
+  );
 }
 
 /** A key or a value in TypeScript. */

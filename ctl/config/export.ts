@@ -73,9 +73,9 @@ function toProperties(pairs: readonly (readonly [string, string])[]): Map<string
   return properties;
 }
 
-/** Java reads a properties file as ISO 8859-1. */
+/** Java reads a properties file as ISO 8859-1, and a terminal would interpret control characters. */
 const escapeNonAscii = (text: string): string =>
-  text.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  text.replace(/[^\n -~]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 function readSchemas({ client, call }: Context, { layers, revision }: Merged): Promise<SchemaLayer[]> {
   return Promise.all(

@@ -10,7 +10,7 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { CommandError, type Context } from '../context.ts';
 import { getDate, getText } from '../http.ts';
 import { unsupported } from '../output/print.ts';
-import { wrapped } from '../past/history-table.ts';
+import { wrapped } from '../output/wrap.ts';
 import { beforeUpgrade, type Note } from './before-upgrade.ts';
 import { type Examination, type Examined, findings } from './findings.ts';
 import { examineNodes } from './fleet-trouble.ts';

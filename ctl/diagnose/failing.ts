@@ -2,7 +2,9 @@
  * failing: tells which instances of services fail and why, and which files cannot be written. Reads the records of
  * agents and renderers (`model/`), so it works with any etcd.
  */
+
 import type { Command } from 'commander';
+import { shell } from '../../core/util/shell-words.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { checkRendered } from '../../model/fleet/rendered.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
@@ -97,7 +99,7 @@ function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: r
   const unweighted = hasOnlyZeroWeights(instances) ? instances.filter(({ isInUse }) => isInUse) : [];
   return [
     ...expired.map(({ id, node = '' }) => ({
-      ...outage(node, `expired; if it is gone for good, run "rosterctl service forget ${name}"`),
+      ...outage(node, shell`expired; if it is gone for good, run: rosterctl service forget ${[name]}`),
       id,
     })),
     ...unweighted.map(({ id, node = '' }) => ({ ...outage(node, 'no traffic: all weights of the service are 0'), id })),

@@ -1,6 +1,6 @@
 /** Tables without frames that fit the terminal. In a pipe, each row stays on one line for grep. */
 import type { Context } from '../context.ts';
-import { wrapped } from '../past/history-table.ts';
+import { wrapped } from './wrap.ts';
 
 const GAP = '  ';
 /** A narrower last column moves to a line of its own. */

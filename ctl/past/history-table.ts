@@ -1,6 +1,8 @@
 /** The table of `rosterctl history`: when, who and what in columns, and why, if a reason was given, below. */
 
 import type { Author } from '../../client/index.ts';
+import { printable } from '../output/columns.ts';
+import { chunks, wrapped } from '../output/wrap.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { shortTime } from './time.ts';
 import type { Valued } from './values.ts';
@@ -31,7 +33,8 @@ export function historyTable(changes: readonly Valued[], width: number, withKeys
     for (const line of more) lines.push(indent + line);
     // Once for all changes of a transaction.
     if (changes[index + 1]?.revision === change.revision) continue;
-    for (const line of wrapped(change.author.reason ?? '', room - GAP.length)) lines.push(`${indent}${GAP}${line}`);
+    for (const line of wrapped(printable(change.author.reason ?? ''), room - GAP.length))
+      lines.push(`${indent}${GAP}${line}`);
   }
   return lines;
 }
@@ -55,20 +58,4 @@ function whatOf({ type, key, revision, createdRevision, value }: Valued, room: n
   if (whole.length <= beside) return [head + (withKeys ? GAP : ' ') + whole];
   if (withKeys) return [...chunks(head, room), GAP + whole];
   return [`${head} ${shownValue(value, room - 2)}`];
-}
-
-/** Keys are shown whole: people copy them. */
-function chunks(text: string, width: number): string[] {
-  return text.match(new RegExp(`.{1,${width}}`, 'gsu')) ?? [''];
-}
-
-/** Lines of whole words. */
-export function wrapped(text: string, width: number): string[] {
-  const lines: string[] = [];
-  for (const word of text.split(' ')) {
-    const line = lines.at(-1);
-    if (line !== undefined && line.length + 1 + word.length <= width) lines[lines.length - 1] = `${line} ${word}`;
-    else lines.push(...chunks(word, width));
-  }
-  return text === '' ? [] : lines;
 }

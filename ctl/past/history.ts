@@ -1,10 +1,12 @@
 /** history: who changed a key, or the keys below a prefix, when, to what and why. */
+
 import type { Command } from 'commander';
 import { keepsNoHistory } from '../../client/history/authors.ts';
 import { type PastChange, pastChanges } from '../../client/history/past-changes.ts';
 import type { KeyRange } from '../../client/key.ts';
 import { prefixRange } from '../../client/key.ts';
 import { toBase64 } from '../../core/util/bytes.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
@@ -173,8 +175,6 @@ async function notes(
     context.warn(`hint: to see the keys under this prefix, run rosterctl history ${shellWord(`${name}/`)}`);
 }
 
-const shellWord = (text: string): string =>
-  /^[\w./:@%+=-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 const isTerminal = ({ io }: Context): boolean => (io.stdout as { isTTY?: boolean }).isTTY === true;
 /** Whether the call is one that release 0.1.0 knew, and its output goes to another program. */
 const isForScripts = (context: Context, range: KeyRange, { limit: _limit, ...others }: HistoryFlags): boolean =>

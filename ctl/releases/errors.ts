@@ -2,7 +2,7 @@
 import { ReleaseError } from '../../model/releases/errors.ts';
 import { CommandError, Exit } from '../context.ts';
 import { humanBytes } from '../output/text.ts';
-import { shownKey } from '../state/change-text.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
 
 interface Wording {
@@ -45,7 +45,7 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
     case 'canary-in-progress':
       return {
         message: `canary in progress for release ${problem.canary} of ${name}: nothing was changed`,
-        hint: `run rosterctl config promote ${name} or rosterctl config abort ${name}`,
+        hint: `run rosterctl config promote ${shellKey(prefix)} or rosterctl config abort ${shellKey(prefix)}`,
       };
     case 'interrupted':
       return {
@@ -55,7 +55,7 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
     case 'no-stable-release':
       return {
         message: `a canary requires a stable release, and ${name} has none`,
-        hint: `publish the current values first: rosterctl config publish ${name} -m MESSAGE`,
+        hint: `publish the current values first: rosterctl config publish ${shellKey(prefix)} -m MESSAGE`,
       };
     case 'no-subscribers':
       return {

@@ -11,9 +11,10 @@ import { getCanaryRelease, getStableRelease } from '../../model/releases/state.t
 import type { Context } from '../context.ts';
 import { printable } from '../output/columns.ts';
 import { keyJson } from '../output/text.ts';
-import { shownWho, wrapped } from '../past/history-table.ts';
+import { wrapped } from '../output/wrap.ts';
+import { shownWho } from '../past/history-table.ts';
 import { shortTime } from '../past/time.ts';
-import { shownKey } from '../state/change-text.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
 import { describeSource, hasReleases, loadConfiguration, openReader } from './releases.ts';
 
@@ -116,7 +117,7 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
   }
   context.print('');
   if (drifted.length > 0) context.print(`Drift (changed outside a release): ${drifted.map(shownKey).join(', ')}`);
-  context.print(`* Stable release. For per-key changes: rosterctl history ${shownKey(prefix)} --changes`);
+  context.print(`* Stable release. For per-key changes: rosterctl history ${shellKey(prefix)} --changes`);
 }
 
 function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {

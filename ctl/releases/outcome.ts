@@ -9,7 +9,7 @@ import { showConflicts } from '../apply/conflicts.ts';
 import type { Context } from '../context.ts';
 import { printable } from '../output/columns.ts';
 import { keyJson } from '../output/text.ts';
-import { changeJson, changeLines, shownKey } from '../state/change-text.ts';
+import { changeJson, changeLines, shellKey, shownKey } from '../state/change-text.ts';
 import type { Change as PairChange } from '../state/changes.ts';
 import { DIFFERS, plural, widthOf } from '../state/plan.ts';
 import { describeSource, toPair } from './releases.ts';
@@ -78,10 +78,11 @@ export function showOutcome(context: Context, prefix: ByteString, outcome: Outco
     return;
   }
   if (plan !== undefined && flags.known !== true) printChanges(context, plan, flags);
-  for (const line of linesOf(shownKey(prefix), outcome)) context.print(line);
+  for (const line of linesOf(prefix, outcome)) context.print(line);
 }
 
-function linesOf(prefix: string, outcome: Outcome): string[] {
+function linesOf(key: ByteString, outcome: Outcome): string[] {
+  const prefix = shownKey(key);
   const { kind, release } = outcome;
   if (kind === 'unchanged') return [`Nothing to publish: the stable release (${release}) already has these values.`];
   if (kind === 'aborted')
@@ -101,8 +102,8 @@ function linesOf(prefix: string, outcome: Outcome): string[] {
   return [
     `Started a canary for release ${release} of ${prefix} on ${size} instances (${shown}).`,
     `Other instances stay on release ${stable}.`,
-    `  To promote:  rosterctl config promote ${prefix}`,
-    `  To abort:    rosterctl config abort ${prefix}`,
+    `  To promote:  rosterctl config promote ${shellKey(key)}`,
+    `  To abort:    rosterctl config abort ${shellKey(key)}`,
   ];
 }
 

@@ -37,7 +37,7 @@ import { printable } from '../output/columns.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { askLine } from '../prompt.ts';
 import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
-import { shownKey } from '../state/change-text.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
 import { rethrowForUser } from './errors.ts';
 import {
@@ -239,6 +239,6 @@ function assertNotOvertaken(first: Configuration, now: Configuration, { changes 
 function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
   showDriftConflicts(context, place.prefix, plan, flags);
   const failure = new CommandError(`found ${plural(plan.conflicts.length, 'conflict')}: nothing was changed`);
-  failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shownKey(place.prefix)} -m MESSAGE`;
+  failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shellKey(place.prefix)} -m MESSAGE`;
   return failure;
 }

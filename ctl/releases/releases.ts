@@ -13,7 +13,7 @@ import type { Store } from '../../model/store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
 import { warnOfInvalidRecord } from '../keys/read-records.ts';
-import { shownKey } from '../state/change-text.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
 import { rethrowForUser } from './errors.ts';
 import { refuseMistypedRelease } from './mistyped.ts';
 
@@ -60,8 +60,8 @@ export async function loadConfiguration(context: Context, prefix: ByteString): P
     context.warnOnce(`Warning: the release records of ${name} are damaged, so the reported state may be incorrect`);
     context.warnOnce(
       configuration.kind === 'canary'
-        ? `hint: abort the canary first: rosterctl config abort ${name}`
-        : `hint: publish a new release to repair them: rosterctl config publish ${name} -m MESSAGE`,
+        ? `hint: abort the canary first: rosterctl config abort ${shellKey(prefix)}`
+        : `hint: publish a new release to repair them: rosterctl config publish ${shellKey(prefix)} -m MESSAGE`,
     );
   }
   return configuration;

@@ -10,7 +10,7 @@ import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
-import { shownKey } from '../state/change-text.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';
 import { rethrowForUser } from './errors.ts';
@@ -105,7 +105,7 @@ async function rollBack(context: Context, state: ReleasedState, flags: PublishFl
   const target = await requireRelease(context, prefix, flags.to ?? record.previous);
   if (!wasEverStable(target.record)) {
     const failure = new CommandError(`release ${target.number} of ${name} is an aborted canary`, Exit.INVALID_INPUT);
-    failure.hint = `to publish it anyway, run rosterctl config publish ${name}@${target.number}`;
+    failure.hint = `to publish it anyway, run rosterctl config publish ${shellKey(`${prefix}@${target.number}`)}`;
     throw failure;
   }
   const place = { prefix, release: target.number };

@@ -8,6 +8,7 @@ import { readPages } from '../../client/pages.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../lib/formats/schema/refusal.ts';
 import { Schema, SchemaError } from '../../lib/formats/schema/schema.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
 import type { Values } from '../../model/releases/values.ts';
 import { findReleaseMisfit, LAYERS_KEYWORD, listSchemaPrefixes } from '../../model/schemas/release-check.ts';
 import {
@@ -21,7 +22,7 @@ import {
 import { CommandError, type Context } from '../context.ts';
 import { schemaHint } from '../hints.ts';
 import { printable } from '../output/columns.ts';
-import { shownKey } from '../state/change-text.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
 import type { Change } from '../state/changes.ts';
 import { plural } from '../state/plan.ts';
 
@@ -119,8 +120,8 @@ export async function refuseMisfits(
     const name = shownKey(prefix);
     const failure = new CommandError(`${misfits.summary} the schema for ${name}; nothing was changed`);
     failure.hint = isRollback
-      ? `to roll back anyway, save the schema (rosterctl config schema ${name} > schema.json), remove it (rosterctl config schema ${name} --delete), and try again`
-      : schemaHint(name);
+      ? `to roll back anyway, save the schema (rosterctl config schema ${shellKey(prefix)} > schema.json), remove it (rosterctl config schema ${shellKey(prefix)} --delete), and try again`
+      : schemaHint(byteStringToText(prefix));
     throw failure;
   }
 }
@@ -160,7 +161,7 @@ function parsed(prefix: ByteString, stored: Uint8Array): Schema {
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error;
     const failure = new CommandError(`the schema for ${shownKey(prefix)} is invalid: ${error.message}`);
-    failure.hint = schemaHint(shownKey(prefix));
+    failure.hint = schemaHint(byteStringToText(prefix));
     throw failure;
   }
 }

@@ -1,4 +1,5 @@
 /** service explain: why each instance is or is not in use, and whether the rendered files agree. */
+import { shell } from '../../core/util/shell-words.ts';
 import { type InstanceStatus, STATE_LABELS } from '../../model/fleet/instance-status.ts';
 import { summarizeService } from '../../model/fleet/service-status.ts';
 import type { Context } from '../context.ts';
@@ -71,7 +72,7 @@ function listReasons(status: InstanceStatus, unreachable: ReadonlySet<string>): 
       'Its agent keeps it in use, because too many instances are failing (--max-withdrawn).',
     state === 'starting' && 'Its checks have not passed yet.',
     override.state !== undefined &&
-      `An override sets the state ${override.state}. Undo it with "rosterctl service resume ${name} ${id}".`,
+      shell`An override sets the state ${override.state}. To undo it, run: rosterctl service resume ${[name, id]}`,
     status.isOverridePending &&
       'No agent has applied the override. Agents need read permission on it; client.register ignores it.',
     (state === 'draining' || state === 'maintenance') &&
@@ -79,7 +80,7 @@ function listReasons(status: InstanceStatus, unreachable: ReadonlySet<string>): 
       'Its agent or application set this state, not an override.',
     override.weight !== undefined && `An override sets the weight ${override.weight}.`,
     weight === 0 && 'With weight 0, load balancers that use weights send it no traffic.',
-    state === 'held' && `Release it with "rosterctl service forget ${name} ${id}".`,
+    state === 'held' && shell`To release it, run: rosterctl service forget ${[name, id]}`,
     node !== undefined && unreachable.has(node) && `Node ${node} has an unreachable process.`,
     ...errors.map(({ key, reason }) => `Invalid record ${key} is ignored: ${reason}`),
   ];

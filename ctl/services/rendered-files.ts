@@ -1,4 +1,5 @@
 /** Whether the files that use a service have its current instances, and whether their renderers can be trusted. */
+import { shell } from '../../core/util/shell-words.ts';
 import { groupBy } from '../../model/fleet/group.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
@@ -70,7 +71,7 @@ function checkRenderers(
       return {
         node,
         state: 'unconfirmed',
-        reason: `unreachable; if it is gone for good, run "rosterctl node forget ${node}"`,
+        reason: shell`unreachable; if it is gone for good, run: rosterctl node forget ${[node]}`,
       };
     }
     if (!hasFile && hasReports && !uses.includes(service)) return [];

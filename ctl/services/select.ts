@@ -1,4 +1,5 @@
 /** Finds the instances that a command names by ID, `--node` or `--all`. */
+import { shell } from '../../core/util/shell-words.ts';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../model/fleet/service-status.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -33,7 +34,12 @@ export async function selectInstances(
   if (selected.length > 0) return { service, targets: selected };
   if (node === undefined) throw new CommandError(`service ${quote(name)} has no instances`);
   const nodes = service.instances.flatMap((instance) => instance.node ?? []);
-  throw notFound(`service ${quote(name)} has no instance on node ${quote(node)}`, node, nodes, `service get ${name}`);
+  throw notFound(
+    `service ${quote(name)} has no instance on node ${quote(node)}`,
+    node,
+    nodes,
+    shell`service get ${[name]}`,
+  );
 }
 
 /** `name` is a node, a Kubernetes cluster, or `<cluster>/<node>`. */
@@ -52,5 +58,5 @@ export function findInstance({ name, instances }: ServiceStatus, id: string): In
   const found = instances.find((instance) => instance.id === id);
   if (found !== undefined) return found;
   const ids = instances.map((instance) => instance.id);
-  throw notFound(`service ${quote(name)} has no instance ${quote(id)}`, id, ids, `service get ${name}`);
+  throw notFound(`service ${quote(name)} has no instance ${quote(id)}`, id, ids, shell`service get ${[name]}`);
 }

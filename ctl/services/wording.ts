@@ -41,10 +41,10 @@ export function checkNames(...names: readonly (string | undefined)[]): void {
   }
 }
 
-/** Suggests one of `known`, or else `command`, which lists them. */
+/** Suggests one of `known`, or else `command`, which lists them and is already quoted. */
 export function notFound(message: string, word: string, known: readonly string[], command: string): CommandError {
   const guess = similarNames(word, known)[0] ?? known.find((name) => name.includes(word));
   const error = new CommandError(message);
-  error.hint = guess === undefined ? printable(`run "rosterctl ${command}"`) : `did you mean ${quote(guess)}?`;
+  error.hint = guess === undefined ? `run: rosterctl ${command}` : `did you mean ${quote(guess)}?`;
   return error;
 }

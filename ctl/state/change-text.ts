@@ -2,7 +2,9 @@
  * Formats changes for people: a sign, the key, the old and the new value, within the width of the screen. Of values
  * with several lines, only the differing lines are shown.
  */
+
 import { utf8ToText } from '../../core/util/bytes.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { goQuote } from '../go-text.ts';
 import { keyJson, shortHexId, valueJson } from '../output/text.ts';
@@ -51,6 +53,9 @@ export function shownKey(key: string): string {
   const quoted = goQuote(Buffer.from(key, 'latin1'));
   return quoted === `"${text}"` && text !== '' && !text.includes(' ') ? text : quoted;
 }
+
+/** A key as an argument of a suggested command. */
+export const shellKey = (key: string): string => shellWord(byteStringToText(key));
 
 function cut(text: string, width: number): string {
   return text.length <= width ? text : `${text.slice(0, Math.max(width - 3, 1))}...`;

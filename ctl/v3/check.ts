@@ -2,10 +2,12 @@
  * check perf and check datascale: run a fixed load, judge the results by etcdctl's limits, and delete the keys that
  * they wrote.
  */
+
 import { randomBytes } from 'node:crypto';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { rpcs } from '../../core/rpc/table.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goQuote } from '../go-text.ts';
@@ -75,7 +77,7 @@ function loadOf<T>(loads: Readonly<Record<string, T>>, name: string): T {
 async function refuseUsed(context: Context, prefix: string): Promise<void> {
   const { count } = await context.client.range({ ...textPrefix(prefix), count_only: true }, context.call);
   if (count === 0) return;
-  const text = `prefix ${goQuote(prefix)} has keys. Delete with rosterctl del --prefix ${prefix} first`;
+  const text = `prefix ${goQuote(prefix)} has keys. Delete with rosterctl del --prefix ${shellWord(prefix)} first`;
   throw new CommandError(text, Exit.INVALID_INPUT);
 }
 

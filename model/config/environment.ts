@@ -57,7 +57,10 @@ function* listSettings(node: unknown, path: readonly string[]): Generator<[key: 
   if (children.length === 0 && path.length > 0) yield [path.join('/'), typeof node === 'string' ? node : ''];
 }
 
-/** A line that a POSIX shell can source. */
+/** A line that a POSIX shell can source, and that Docker Compose reads the same way or rejects. */
 export function formatAssignment(name: string, value: string): string {
-  return `${name}=${/^[\w@%+=:,./-]*$/.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`}`;
+  if (/^[\w@%+=:,./-]*$/.test(value)) return `${name}=${value}`;
+  // Compose does not join quoted parts, and has no escape for a backquote.
+  if (value.includes("'") && !value.includes('`')) return `${name}="${value.replace(/["$\\]/g, '\\$&')}"`;
+  return `${name}='${value.replaceAll("'", "'\\''")}'`;
 }

@@ -1,7 +1,9 @@
 /** `roster convert DIR`: converts the data directory of a stopped etcd, as the first start does. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { describeFlags } from '../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../lib/flags/table.ts';
@@ -72,7 +74,7 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
     return `${report((await dryRun(options)) ?? notEtcd(), options)}Dry run: ${dataDir} can be converted. No changes were made.\n`;
   }
   const taken = (await takeOver(options)) ?? notEtcd();
-  return `${report(taken, options)}Start the member with: roster serve --data-dir ${dataDir}
+  return `${report(taken, options)}Start the member with: roster serve --data-dir ${shellWord(dataDir)}
 The original etcd files are preserved in ${taken.kept}. Remove them when you no longer need them.
 `;
 }

@@ -97,6 +97,7 @@ describe('a lossless import', () => {
       `export A=x#y # c\nB="1\\n2\n3" # c\nC='it'\\''s $X'\nD= # c`,
       { A: 'x#y', B: '1\n2\n3', C: "it's $X", D: '' },
     ],
+    ['.env', `A='Let\\'s go'\nB: x\nC='dir\\' # the users'`, { A: "Let's go", B: 'x', C: 'dir\\' }],
   ])('reads %s: %s', (file, text, keys) => {
     expect(keysOf(file, text)).toEqual(keys);
   });

@@ -20,21 +20,35 @@ export function readEnvDocuments(text: string): SourceDocument[] {
   const fail = (reason: string): never => {
     throw new FormatError(reason, text, at);
   };
+  const isAtLineEnd = (): boolean => take(/([ \t]*(?:#[^\n]*)?)(?:\n|$)/y) !== undefined;
   /** As in a shell, quoted parts may adjoin, which is how `'it'\''s'` holds a quote. */
-  const readQuoted = (): string => {
+  const readShellWord = (): string | undefined => {
     let value = '';
-    while (take(/([ \t]*(?:#[^\n]*)?)(?:\n|$)/y) === undefined) {
-      value +=
+    while (!isAtLineEnd()) {
+      const part =
         take(/'([^']*)'/y) ??
         take(/"([^"\\]*(?:\\.[^"\\]*)*)"/sy)?.replace(/\\([nrt"\\$`])/g, (_, code: string) => ESCAPES[code] ?? code) ??
-        take(/\\(')/y) ??
-        fail('unterminated quote, or text after a closing quote');
+        take(/\\(')/y);
+      if (part === undefined) return undefined;
+      value += part;
     }
     return value;
   };
+  /** Compose also accepts `'it\'s'`, which is invalid in a shell. */
+  const readQuoted = (): string => {
+    const start = at;
+    const word = readShellWord();
+    if (word !== undefined) return word;
+    const failedAt = at;
+    at = start;
+    const escaped = take(/'([^'\\]*(?:\\.[^'\\]*)*)'/sy);
+    if (escaped !== undefined && isAtLineEnd()) return escaped.replaceAll("\\'", "'");
+    at = failedAt;
+    return fail('unterminated quote, or text after a closing quote');
+  };
   while (at < text.length) {
     if (take(/(\s+|#[^\n]*)/y) !== undefined) continue;
-    const name = take(/(?:export[ \t]+)?([\w.:-]+)[ \t]*=/y) ?? fail('expected NAME=VALUE');
+    const name = take(/(?:export[ \t]+)?([\w.:-]+)(?:[ \t]*=|:[ \t])/y) ?? fail('expected NAME=VALUE');
     const isQuoted = take(/([ \t]*)(?=['"])/y) !== undefined;
     root.set(
       name,

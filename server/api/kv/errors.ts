@@ -2,7 +2,9 @@
  * Errors of the plain HTTP API: a status, and a small JSON object that says what failed and what to do. Holds the table
  * of statuses and hints for the store's errors.
  */
+
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { shell } from '../../../core/util/shell-words.ts';
 import { refusingPrefix } from '../../../lib/formats/schema/refusal.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import { httpStatusOf } from '../gateway/grpc-status.ts';
@@ -74,7 +76,7 @@ export function errorAnswer(error: RosterError, compactRevision: number): ErrorA
   }
   const schema = refusingPrefix(message);
   if (schema !== undefined) {
-    const hint = `Change the value to match the schema. To view the schema, run: rosterctl config schema ${schema}`;
+    const hint = shell`Change the value to match the schema. To view the schema, run: rosterctl config schema ${[schema]}`;
     return { status: 400, body: { error: message, code: 'SchemaRefused', hint }, headers: {} };
   }
   const [status, hint] = TABLE[error.code] ?? [httpStatusOf(error), 'See the error message for details.'];

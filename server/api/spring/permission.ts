@@ -1,6 +1,8 @@
 /** Checks that a caller may read all prefixes of a configuration. */
+
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { shell } from '../../../core/util/shell-words.ts';
 import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { HttpError } from '../kv/errors.ts';
 import type { KvCall } from '../kv/kv-call.ts';
@@ -25,7 +27,7 @@ export async function authorize(
     throw new HttpError(`${error.message}: ${prefix}`, {
       status: 403,
       code: 'PermissionDenied',
-      hint: `Ask an administrator for read access: rosterctl role grant-permission ROLE read ${prefix} --prefix.`,
+      hint: shell`Ask an administrator for read access: rosterctl role grant-permission ROLE read ${prefix} --prefix.`,
     });
   }
   throw error;

@@ -1,4 +1,5 @@
 /** Collects the problems of a member from its parts. */
+import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
 import { certificateProblems, type TlsSide } from './certificates.ts';
@@ -57,7 +58,7 @@ function movedMembers({ members, urlOf }: ProblemSources): Problem[] {
     const url = urlOf(ID);
     if (url === undefined || peerURLs.includes(url)) return [];
     const text = `member ${name} is reachable at ${url} but registered at ${peerURLs.join(', ')}; the other members will not find it after they restart`;
-    const remedy = `Run rosterctl member update ${ID.toString(16)} --peer-urls=${url}.`;
+    const remedy = shell`Run rosterctl member update ${ID.toString(16)} --peer-urls=${url}.`;
     return [{ name: 'member_moved', severity: 'wrong', text, remedy }];
   });
 }

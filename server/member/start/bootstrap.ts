@@ -2,7 +2,9 @@
  * Determines the identity of a member whose data directory is empty: a founder of a new cluster, or a member that was
  * added to an existing cluster. Makes etcd's checks that this is safe. Writes nothing.
  */
+
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
+import { shellWord } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
 import { clusterId } from '../../config/identity.ts';
@@ -88,7 +90,7 @@ async function found(
   // This member has voted before and has lost its log. With the same ID it could vote twice in one term.
   if (entries.some((entry) => entry!.clientURLs.length > 0)) {
     throw refusal(
-      `member ${hex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing, or run roster join ENDPOINT --replace ${flags.name}`,
+      `member ${hex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing, or run roster join ENDPOINT --replace ${shellWord(flags.name)}`,
     );
   }
   return asFounders({ memberId: own.id, clusterId: cluster }, initial);
@@ -137,7 +139,7 @@ function matchingMember(
   const member = ofUrls(own.peerUrls);
   if (member === undefined) {
     return refusal(
-      `${own.name} is not a member of the cluster; add it first with rosterctl member add ${own.name} --peer-urls=${own.peerUrls.join(',')}`,
+      `${own.name} is not a member of the cluster; add it first with rosterctl member add ${shellWord(own.name)} --peer-urls=${shellWord(own.peerUrls.join(','))}`,
     );
   }
   if (existing.length !== initial.length) {

@@ -2,10 +2,12 @@
  * Refuses data directories with which a member must not continue, and says what to do instead. Marks a directory that
  * has lost log entries, so that it is never started again: the member could vote as if it had not acknowledged them.
  */
+
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { Contradiction } from '../../../core/raft/contradiction.ts';
+import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import type { Storage } from './open-storage.ts';
@@ -15,7 +17,7 @@ const MARKER = 'unusable';
 /** The commands that remove a member and add it again. */
 export function rejoinText({ ID, name, peerURLs }: Pick<Member, 'ID' | 'name' | 'peerURLs'>): string {
   const id = ID.toString(16);
-  const add = `rosterctl member add ${name === '' ? 'NAME' : name} --peer-urls=${peerURLs.join(',')}`;
+  const add = shell`rosterctl member add ${name === '' ? 'NAME' : name} --peer-urls=${peerURLs.join(',')}`;
   return `Remove this member and add it again: run \`rosterctl member remove ${id}\` and \`${add}\`, then start it with an empty --data-dir and --initial-cluster-state existing`;
 }
 

@@ -1,5 +1,7 @@
 /** The commands that `roster dev` suggests. Each step must work after the previous ones. */
+
 import { join } from 'node:path';
+import { shellWord } from '../../../core/util/shell-words.ts';
 import { rosterCommand } from '../../config/package-files.ts';
 import { CONFIGURATION } from './demo-config.ts';
 import type { DemoService } from './demo-services.ts';
@@ -17,17 +19,15 @@ export interface StepOptions {
 
 type Step = readonly [title: string, ...commands: string[]];
 
-const quote = (word: string): string => (/^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
-
 /** Explanations have their own lines, because interactive zsh does not accept comments. */
 export function formatSteps({ url, consulPort, upstreams, services, grpcClient }: StepOptions): string {
   const [first, second] = services as readonly [DemoService, DemoService];
   const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
-  const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quote).join(' ');
+  const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(shellWord).join(' ');
   const steps: Step[] = [
     [
       'Point rosterctl at the demo, and list the web instances.',
-      `alias rosterctl=${quote(rosterctl)}`,
+      `alias rosterctl=${shellWord(rosterctl)}`,
       'rosterctl service get web',
     ],
     [
@@ -44,7 +44,7 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     [
       `Stop ${first.name}. Roster detects the failure and updates the nginx upstream.`,
       `kill ${first.pid}`,
-      `cat ${quote(upstreams)}`,
+      `cat ${shellWord(upstreams)}`,
     ],
     [
       'Find the healthy instance through the Consul API.',
@@ -52,7 +52,7 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     ],
   ];
   if (grpcClient !== undefined) {
-    steps.push(['Call a gRPC service by its name, xds:///greeter.', `node ${quote(grpcClient)}`]);
+    steps.push(['Call a gRPC service by its name, xds:///greeter.', `node ${shellWord(grpcClient)}`]);
   }
   const blocks = steps.map(([title, ...commands], i) => [`${i + 1}. ${title}`, ...commands].join('\n     '));
   return `Try these steps in another terminal:\n\n${blocks.join('\n\n')}`;

@@ -1,5 +1,7 @@
 /** A member with data ignores ETCD_INITIAL_CLUSTER, so settings for another cluster would silently have no effect. */
+
 import { Membership } from '../../../core/membership/membership.ts';
+import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import { messageOf } from '../../../lib/host/log.ts';
@@ -20,7 +22,7 @@ export async function checkExistingData(dataDir: string, id: bigint, wanted: Nam
     setupError(`${problem}
 To keep the data, ${advice}.
 To create a new cluster, stop the member and move its data aside:
-  mkdir -m 700 ${dataDir}.old && mv ${dataDir}/* ${dataDir}.old`);
+  ${shell`mkdir -m 700 ${dataDir}.old && mv ${dataDir}/* ${dataDir}.old`}`);
   let members: readonly Member[];
   try {
     members = await readMembers(dataDir);

@@ -1,5 +1,7 @@
 /** `roster init member`: configures the packaged unit as a member of a new cluster. */
+
 import { randomBytes } from 'node:crypto';
+import { shell } from '../../../core/util/shell-words.ts';
 import { parseFlags } from '../../../lib/flags/table.ts';
 import { membersOf, parseMembers } from '../setup/addresses.ts';
 import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
@@ -33,6 +35,6 @@ export async function initMember(args: readonly string[]): Promise<string> {
   const { unit } = SERVICES.member;
   // The unit is not ready before a quorum has started.
   const startUnit = `systemctl ${isNew ? 'enable --now' : 'restart'} --no-block ${unit}`;
-  const start = setup.isPackaged ? startUnit : `roster serve --env-file ${file.path}`;
+  const start = setup.isPackaged ? startUnit : shell`roster serve --env-file ${file.path}`;
   return `wrote ${file.path}\n${isNew ? '' : EXISTING_DATA}\nTo start this member:\n  ${start}\n`;
 }

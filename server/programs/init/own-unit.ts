@@ -1,9 +1,11 @@
 /** `roster init` without a subcommand: writes a member's configuration file and a systemd unit that reads it. */
+
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { shell, shellWord } from '../../../core/util/shell-words.ts';
 import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
 import { flag, literal, text } from '../../../lib/flags/values.ts';
 import { isExecutable } from '../../config/package-files.ts';
@@ -117,7 +119,7 @@ async function askOnTerminal(question: string, initial: string): Promise<string>
 
 function configText(settings: Readonly<Record<string, string>>, path: string): string {
   const lines = Object.entries(settings).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
-  return `# Flags for roster serve. Validate with: roster config check --config-file ${path}\n${lines.join('\n')}\n`;
+  return `# Flags for roster serve. Validate with: roster config check --config-file ${shellWord(path)}\n${lines.join('\n')}\n`;
 }
 
 /** Writes all files, or none if one exists. */
@@ -144,17 +146,17 @@ function nextSteps(plan: Plan, values: FlagValues<typeof flags>, configFile: str
   const own = plan.dataDir !== flags['data-dir'].initial;
   const start =
     values.unit === ''
-      ? [`roster serve --config-file ${configFile}`]
+      ? [shell`roster serve --config-file ${configFile}`]
       : [
-          ...(user === 'root' ? [] : [`id ${user} || useradd --system ${user}`]),
-          ...(own ? [`install --directory --owner ${user} --mode 700 ${plan.dataDir}`] : []),
+          ...(user === 'root' ? [] : [shell`id ${user} || useradd --system ${user}`]),
+          ...(own ? [shell`install --directory --owner ${user} --mode 700 ${plan.dataDir}`] : []),
           'systemctl daemon-reload',
-          `systemctl enable --now ${basename(values.unit, '.service')}`,
+          shell`systemctl enable --now ${basename(values.unit, '.service')}`,
         ];
   const members = [...plan.members].map(([name, address]) => `${name}=${address}`).join(',');
   const others = [...plan.members.keys()]
     .filter((name) => name !== plan.name)
-    .map((name) => `roster init --name ${name} --members ${members}`);
+    .map((name) => shell`roster init --name ${name} --members ${members}`);
   const block = (title: string, commands: readonly string[]) =>
     commands.length === 0 ? [] : [`${title}\n${commands.map((command) => `  ${command}\n`).join('')}`];
   return [

@@ -1,4 +1,5 @@
 /** Makes the systemd unit of a member from the one in packaging/systemd, for this installation. */
+import { UsageError } from '../../../core/util/usage-error.ts';
 import { readPackageFile, rosterCommand } from '../../config/package-files.ts';
 import { DATA_DIR } from '../setup/addresses.ts';
 
@@ -11,6 +12,11 @@ export interface UnitOptions {
 }
 
 export async function unitText({ configFile, dataDir, user }: UnitOptions): Promise<string> {
+  // A unit has no way to escape a line break in most settings, so the rest would become a directive.
+  for (const [flag, value] of Object.entries({ config: configFile, 'data-dir': dataDir })) {
+    if (/\p{Cc}/u.test(value)) throw new UsageError(`--${flag} must not contain control characters`);
+  }
+  if (!/^\w[\w.@-]*\$?$/.test(user)) throw new UsageError(`--user: ${JSON.stringify(user)} is not a valid user name`);
   const command = [...rosterCommand(), 'serve', '--config-file', configFile].map(unitWord).join(' ');
   const lines = (await readPackageFile(UNIT))
     .toString()

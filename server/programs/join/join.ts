@@ -2,9 +2,11 @@
  * The steps of `roster join`. The member is added as a learner, which does not count toward quorum, and requests its own
  * promotion (--auto-promote), so the cluster is safe wherever this process stops.
  */
+
 import type { Client } from '../../../client/client.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { shellWord } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { setupError } from '../setup/files.ts';
@@ -57,7 +59,9 @@ export class Join {
     if (setup.isPackaged) checkDataDir(setup.flags['data-dir']);
     const id = await this.#retry('the cluster', () => this.#enroll());
     if (!setup.isPackaged) {
-      report(`The member is promoted after it catches up. To start it:\n  roster serve --env-file ${setup.file.path}`);
+      report(
+        `The member is promoted after it catches up. To start it:\n  roster serve --env-file ${shellWord(setup.file.path)}`,
+      );
       return;
     }
     const { unit } = SERVICES.member;

@@ -1,7 +1,9 @@
 /** The systemd services in packaging/systemd. */
+
 import { spawnSync } from 'node:child_process';
 import { chownSync, existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { shell } from '../../../core/util/shell-words.ts';
 import type { FlagTable } from '../../../lib/flags/table.ts';
 import { flag, literal } from '../../../lib/flags/values.ts';
 import { DATA_DIR } from './addresses.ts';
@@ -112,7 +114,7 @@ function checkSearchable(directory: string, user: string, uid: number): void {
   const { mode, uid: owner, gid } = statSync(directory);
   // A group other than root's may include the user.
   if (owner !== uid && (mode & (gid === 0 ? 0o001 : 0o011)) === 0) {
-    throw setupError(`user ${user} cannot open ${directory}; run chown ${user} ${directory}`);
+    throw setupError(`user ${user} cannot open ${directory}; run ${shell`chown ${user} ${directory}`}`);
   }
   if (directory !== dirname(directory)) checkSearchable(dirname(directory), user, uid);
 }

@@ -2,9 +2,11 @@
  * Creates, checks and locks the data directory: `roster.json`, `member/wal`, and `member/db` or its successor
  * (db-folder.ts).
  */
+
 import fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { shellWord } from '../../../core/util/shell-words.ts';
 import { DbFolder } from './db-folder.ts';
 import { diskError, systemCode } from './disk-error.ts';
 import { remoteWarning } from './file-system.ts';
@@ -178,7 +180,9 @@ function checkMode(root: string, warn: (message: string) => void): void {
   // With fsGroup, Kubernetes sets the setgid bit and gives the pod's group access again at every mount.
   const isPodGroup = (stat.mode & 0o2000) !== 0 && process.getgroups?.().includes(stat.gid) === true;
   if ((mode & (isPodGroup ? 0o007 : 0o077)) === 0) return;
-  warn(`the data directory ${root} is accessible to other users (mode ${mode.toString(8)}); run chmod 700 ${root}`);
+  warn(
+    `the data directory ${root} is accessible to other users (mode ${mode.toString(8)}); run chmod 700 ${shellWord(root)}`,
+  );
 }
 
 /** A directory without `roster.json` must be empty, except for what an interrupted first start leaves. */

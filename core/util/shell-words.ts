@@ -1,0 +1,35 @@
+/** Quotes the arguments of suggested commands, so that they are safe to display and to paste into a shell. */
+
+/** zsh expands a word that starts with `=`. */
+const PLAIN = /^(?!=)[\w@%+=:,./-]+$/;
+/** Characters that a terminal interprets, hides or displays as a space, and lone surrogates. */
+const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}]|[^\P{Z} ]/u;
+
+/** A lone surrogate from U+DC80 to U+DCFF stands for a byte that is not UTF-8. */
+export function shellWord(text: string): string {
+  if (PLAIN.test(text)) return text;
+  if (UNPRINTABLE.test(text)) return `$'${text.replace(/[^ -~]|['\\]/gu, escapeCharacter)}'`;
+  // fish interprets a backslash even in single quotes.
+  return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
+}
+
+/**
+ * Quotes each value in a command. A list is the operands at the end, which get a `--` if one of them looks like a flag.
+ */
+export function shell(
+  parts: TemplateStringsArray,
+  ...values: readonly (string | number | readonly string[])[]
+): string {
+  const quoted = values.map((value) => {
+    if (typeof value !== 'object') return shellWord(String(value));
+    return [...(value.some((word) => word.startsWith('-')) ? ['--'] : []), ...value.map(shellWord)].join(' ');
+  });
+  return String.raw({ raw: parts }, ...quoted);
+}
+
+function escapeCharacter(character: string): string {
+  if (character === '\n') return '\\n';
+  const code = character.codePointAt(0)!;
+  if (code < 0x80 || /\p{Cs}/u.test(character)) return `\\x${(code & 0xff).toString(16).padStart(2, '0')}`;
+  return encodeURIComponent(character).replaceAll('%', '\\x').toLowerCase();
+}

@@ -1,0 +1,17 @@
+/** Breaks text into lines that fit the terminal. */
+
+/** Keys are shown whole: people copy them. */
+export function chunks(text: string, width: number): string[] {
+  return text.match(new RegExp(`.{1,${width}}`, 'gsu')) ?? [''];
+}
+
+/** Lines of whole words. */
+export function wrapped(text: string, width: number): string[] {
+  const lines: string[] = [];
+  for (const word of text.split(' ')) {
+    const line = lines.at(-1);
+    if (line !== undefined && line.length + 1 + word.length <= width) lines[lines.length - 1] = `${line} ${word}`;
+    else lines.push(...chunks(word, width));
+  }
+  return text === '' ? [] : lines;
+}
