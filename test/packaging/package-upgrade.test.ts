@@ -13,7 +13,10 @@ import { BootedSystemd } from './booted.ts';
 import { debianPackage } from './debian-package.ts';
 import { UNITS } from './units.ts';
 
-const PREVIOUS = { commit: '799d9692', version: '0.2.0' };
+const PREVIOUS = [
+  { commit: '0057cb10', version: '0.3.0' },
+  { commit: '799d9692', version: '0.2.0' },
+];
 const SOON = { timeout: 120_000, interval: 500 };
 const LONG = { timeout: 1_200_000 };
 const HOSTS = [1, 2, 3];
@@ -67,8 +70,8 @@ END
 systemctl enable --now ${UNITS.join(' ')}`;
 
 /** Returns a directory with old.deb and new.deb. */
-async function buildPackages(): Promise<string> {
-  const { folder, remove } = buildRelease(PREVIOUS.commit);
+async function buildPackages(commit: string, version: string): Promise<string> {
+  const { folder, remove } = buildRelease(commit);
   onTestFinished(remove);
   const output = join(folder, 'release');
   mkdirSync(output);
@@ -78,7 +81,7 @@ async function buildPackages(): Promise<string> {
   for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/package.mjs']) {
     await promisify(execFile)(process.execPath, [script], { cwd: folder, env, ...LONG });
   }
-  cpSync(debianPackage(output, PREVIOUS.version), join(output, 'old.deb'));
+  cpSync(debianPackage(output, version), join(output, 'old.deb'));
   cpSync(debianPackage(), join(output, 'new.deb'));
   return output;
 }
@@ -124,53 +127,57 @@ async function startLoad(systemd: BootedSystemd, name: string, command: string) 
 const isPossible =
   TIER === 'soak' &&
   BootedSystemd.obstacle() === undefined &&
-  hasRelease(PREVIOUS.commit) &&
+  PREVIOUS.every(({ commit }) => hasRelease(commit)) &&
   findExecutable() !== undefined;
 
-it.skipIf(!isPossible)('a package upgrade loses no write, registration or request', LONG, async (context) => {
-  requirePeers(context, 'nginx', 'ip', 'curl');
-  const packages = await buildPackages();
-  const hosts = await Promise.all(HOSTS.map(() => startHost(packages)));
-  const first = hosts[0]!;
-  await connectHosts(hosts);
-  await Promise.all(hosts.map((systemd, i) => systemd.run(configure(HOSTS[i]!))));
-  const expectBackends = async (backends: readonly number[]) => {
+it.skipIf(!isPossible).for(PREVIOUS)(
+  'an upgrade from $version loses no data or request',
+  LONG,
+  async (old, context) => {
+    requirePeers(context, 'nginx', 'ip', 'curl');
+    const packages = await buildPackages(old.commit, old.version);
+    const hosts = await Promise.all(HOSTS.map(() => startHost(packages)));
+    const first = hosts[0]!;
+    await connectHosts(hosts);
+    await Promise.all(hosts.map((systemd, i) => systemd.run(configure(HOSTS[i]!))));
+    const expectBackends = async (backends: readonly number[]) => {
+      for (const systemd of hosts) {
+        const sample = async () => new Set(await systemd.run(`${CURL} 'http://127.0.0.1/[1-9]'`));
+        await expect.poll(sample, SOON).toEqual(new Set(backends.map(String)));
+      }
+    };
+    await expectBackends(HOSTS);
+
+    // A key that was ever deleted has a new creation revision.
+    const listRegistrations = async () =>
+      (await first.run(`${CTL} get --prefix /services/ -w json`)).match(/"create_revision":\d+/g);
+    const registered = await listRegistrations();
+    expect(registered).toHaveLength(HOSTS.length);
+    const writes = await startLoad(first, 'writes', `${CURL} -u root:pw -X PUT -d x http://$host:2379/kv//load/$n`);
+    const requests = await startLoad(first, 'requests', `${CURL} http://$host/`);
+    await writes.advance();
     for (const systemd of hosts) {
-      const sample = async () => new Set(await systemd.run(`${CURL} 'http://127.0.0.1/[1-9]'`));
-      await expect.poll(sample, SOON).toEqual(new Set(backends.map(String)));
+      // Without a terminal, a conffile prompt would fail the upgrade.
+      await systemd.run('dpkg --install /opt/program/new.deb < /dev/null');
+      for (const unit of UNITS) {
+        const script = `systemctl is-active ${unit}; readlink /proc/$(systemctl show -p MainPID --value ${unit})/exe`;
+        await expect.poll(() => systemd.run(script), SOON).toBe('active\n/usr/bin/roster\n');
+      }
+      await systemd.run(`${CTL} doctor`);
+      expect(await systemd.run('find /etc/default -name "roster*" -perm /o=r')).toBe('');
+      await Promise.all([writes.advance(), requests.advance()]);
     }
-  };
-  await expectBackends(HOSTS);
+    const readVersion = async () => JSON.parse(await first.run(`${CURL} http://127.0.0.1:2379/version`));
+    await expect.poll(readVersion, SOON).toMatchObject({ clusterRelease: ROSTER_VERSION });
+    expect(await listRegistrations()).toEqual(registered);
 
-  // A key that was ever deleted has a new creation revision.
-  const listRegistrations = async () =>
-    (await first.run(`${CTL} get --prefix /services/ -w json`)).match(/"create_revision":\d+/g);
-  const registered = await listRegistrations();
-  expect(registered).toHaveLength(HOSTS.length);
-  const writes = await startLoad(first, 'writes', `${CURL} -u root:pw -X PUT -d x http://$host:2379/kv//load/$n`);
-  const requests = await startLoad(first, 'requests', `${CURL} http://$host/`);
-  await writes.advance();
-  for (const systemd of hosts) {
-    // Without a terminal, a conffile prompt would fail the upgrade.
-    await systemd.run('dpkg --install /opt/program/new.deb < /dev/null');
-    for (const unit of UNITS) {
-      const script = `systemctl is-active ${unit}; readlink /proc/$(systemctl show -p MainPID --value ${unit})/exe`;
-      await expect.poll(() => systemd.run(script), SOON).toBe('active\n/usr/bin/roster\n');
-    }
-    await systemd.run(`${CTL} doctor`);
-    expect(await systemd.run('find /etc/default -name "roster*" -perm /o=r')).toBe('');
-    await Promise.all([writes.advance(), requests.advance()]);
-  }
-  const readVersion = async () => JSON.parse(await first.run(`${CURL} http://127.0.0.1:2379/version`));
-  await expect.poll(readVersion, SOON).toMatchObject({ clusterRelease: ROSTER_VERSION });
-  expect(await listRegistrations()).toEqual(registered);
+    const acknowledged = await writes.list('ok');
+    const stored = new Set((await first.run(`${CTL} get --prefix /load/ --keys-only`)).match(/\d+/g));
+    expect(acknowledged.filter((n) => !stored.has(n))).toEqual([]);
+    expect(await requests.list('failed')).toEqual([]);
+    process.stderr.write(`${acknowledged.length} writes, ${(await requests.list('ok')).length} proxied requests\n`);
 
-  const acknowledged = await writes.list('ok');
-  const stored = new Set((await first.run(`${CTL} get --prefix /load/ --keys-only`)).match(/\d+/g));
-  expect(acknowledged.filter((n) => !stored.has(n))).toEqual([]);
-  expect(await requests.list('failed')).toEqual([]);
-  process.stderr.write(`${acknowledged.length} writes, ${(await requests.list('ok')).length} proxied requests\n`);
-
-  await first.run('rm /etc/roster/services.d/web.toml');
-  await expectBackends(HOSTS.slice(1));
-});
+    await first.run('rm /etc/roster/services.d/web.toml');
+    await expectBackends(HOSTS.slice(1));
+  },
+);

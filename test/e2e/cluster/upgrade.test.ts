@@ -13,8 +13,9 @@ import { Workload } from './workload.ts';
  * The members of a cluster go from an earlier release to this one and back, one by one, while clients read, write and
  * watch. Each release also joins a cluster that the other one leads, and receives the whole state from it.
  */
-const PREVIOUS = { commit: '799d9692', version: '0.2.0', program: 'npm' };
+const PREVIOUS = { commit: '0057cb10', version: '0.3.0', program: 'npm' };
 const OLDER = [
+  { commit: '799d9692', version: '0.2.0', program: 'npm' },
   { commit: '80910da', version: '0.1.0', program: 'npm' },
   { commit: 'c66def1', version: '0.1.0', program: 'npm' },
 ];

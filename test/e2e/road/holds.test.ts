@@ -14,10 +14,12 @@ import { AlarmAction, AlarmType } from '../../../core/wire/messages.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
+import { TIER } from '../../support/tier.ts';
 import { buildRelease, hasRelease } from '../cluster/releases.ts';
 import { Actor } from './stage.ts';
 
-const LAST_RELEASE = '799d9692';
+const VERSION_0_2 = '799d9692';
+const VERSION_0_3 = '0057cb10';
 const cleanups: (() => unknown)[] = [];
 let store: RunningRoster;
 let client: Client;
@@ -161,8 +163,9 @@ it('keeps working without holds if the users have only the permissions of 0.2.0'
   await expect.poll(outputs).toEqual(['', false]);
 });
 
-it.skipIf(!hasRelease(LAST_RELEASE))('works with the agents and readers of 0.2.0, which hold nothing', async () => {
-  const old = buildRelease(LAST_RELEASE);
+/** Runs an agent and readers of this version and of `commit`, kills both agents, and returns what the readers list. */
+async function killMixedAgents(commit: string, markers: number) {
+  const old = buildRelease(commit);
   cleanups.push(old.remove);
   const readers = await Promise.all(
     [rosterMain, old.main].map((main) => Promise.all([startRenderer([], '', main), startDns([], main)])),
@@ -174,9 +177,21 @@ it.skipIf(!hasRelease(LAST_RELEASE))('works with the agents and readers of 0.2.0
     ['new old', true, true],
     ['new old', true, true],
   ]);
-  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
+  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(markers);
   await Promise.all(hosts.map(({ agent }) => agent.end('SIGKILL')));
-  await expect.poll(outputs).toEqual([
+  await expect.poll(() => countKeys('/services/')).toBe(0);
+  return outputs;
+}
+
+it.skipIf(!hasRelease(VERSION_0_3))('works with the agents and readers of 0.3.0', async () => {
+  await expect.poll(await killMixedAgents(VERSION_0_3, 2)).toEqual([
+    ['new old', true, true],
+    ['new old', true, true],
+  ]);
+});
+
+it.skipIf(TIER !== 'soak' || !hasRelease(VERSION_0_2))('works with 0.2.0, which holds nothing', async () => {
+  await expect.poll(await killMixedAgents(VERSION_0_2, 1)).toEqual([
     ['new', true, false],
     ['', false, false],
   ]);
