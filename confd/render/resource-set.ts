@@ -3,12 +3,12 @@
  * one that was last accepted stays in use. reload-group.ts decides when to render, and reloader.ts when to reload.
  */
 
-import { commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import { messageOf } from '../../lib/host/log.ts';
+import { commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { serverChanges } from '../reload/haproxy-config.ts';
-import { changeServers } from '../reload/haproxy-socket.ts';
+import { planChanges } from '../reload/haproxy/changes.ts';
+import { HaproxyRuntime } from '../reload/haproxy/runtime.ts';
 import { Refusals } from '../reload/refusals.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { Reloadable } from '../reload/reloader.ts';
@@ -37,6 +37,8 @@ export class ResourceSet implements Reloadable {
   #restoredTemplates = false;
   /** Whether the service has just refused new versions of templates. */
   #isRefused = false;
+  /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
+  #haproxy: HaproxyRuntime | undefined;
 
   constructor(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates, settings: UnitSettings) {
     this.resource = resource;
@@ -57,6 +59,7 @@ export class ResourceSet implements Reloadable {
     this.#targets = resource.templates.map(
       (template) => new TemplateTargets(resource.id, template, duties, settings, templates, accepted),
     );
+    this.#trackHaproxy();
   }
 
   get scopes(): string[] {
@@ -235,23 +238,38 @@ export class ResourceSet implements Reloadable {
 
   /** Changes the running service without a reload. Returns false if a reload is needed. */
   async changeLive(): Promise<boolean> {
-    const { haproxySocket } = this.resource.reload;
+    const haproxy = this.#haproxy;
     const [unit, ...others] = this.#dueUnits;
-    if (haproxySocket === undefined || unit === undefined || others.length > 0) return false;
-    const { dest } = unit.resource;
+    if (haproxy === undefined || unit === undefined) return false;
+    const isUpdated = others.length === 0 && (await this.#updateHaproxy(haproxy, unit));
+    if (!isUpdated) this.#haproxy = undefined;
+    return isUpdated;
+  }
+
+  async #updateHaproxy(haproxy: HaproxyRuntime, { resource: { dest }, file }: RenderUnit): Promise<boolean> {
+    const { log, hooks } = this.#settings;
     try {
-      const { before, after } = await unit.file.versions();
-      const changes = before === undefined || after === undefined ? undefined : serverChanges(before, after);
-      if (changes === undefined) return false;
-      await changeServers(haproxySocket, changes);
-      this.#settings.log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
-      this.#settings.hooks.onLiveChange?.(dest);
+      const { before, after } = await file.versions();
+      if (before === undefined || after === undefined) return false;
+      const changes = planChanges(before, after);
+      if (typeof changes === 'string') {
+        log.info({ dest, reason: shownOutput(changes, this.#settings) }, 'HAProxy needs a reload');
+        return false;
+      }
+      await haproxy.apply(changes);
+      log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
+      hooks.onLiveChange?.(dest);
       return true;
     } catch (error) {
       const reason = shownOutput(messageOf(error), this.#settings);
-      this.#settings.log.warn({ dest, error: reason }, 'cannot update HAProxy at runtime; falling back to a reload');
+      log.warn({ dest, error: reason }, 'cannot update HAProxy at runtime; falling back to a reload');
       return false;
     }
+  }
+
+  #trackHaproxy(): void {
+    const { haproxySocket } = this.resource.reload;
+    if (haproxySocket !== undefined) this.#haproxy ??= new HaproxyRuntime(haproxySocket);
   }
 
   resetConfirmation(): void {
@@ -289,6 +307,7 @@ export class ResourceSet implements Reloadable {
   async finishReload(refusal?: Error): Promise<void> {
     const due = this.#dueUnits;
     for (const unit of due) await unit.finishReload();
+    this.#trackHaproxy();
     for (const targets of this.#targets) targets.finish();
     if (refusal !== undefined) return this.#refuse(due, refusal);
     this.#refusals.load(!this.setBack);

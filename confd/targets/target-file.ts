@@ -87,6 +87,8 @@ export class TargetFile {
   /** The file behind the links. */
   #dest: string;
   #cleaned = false;
+  /** Whether the last staged version found a file that the service may have loaded fully, partly or not at all. */
+  #followsUnproven = false;
 
   constructor(resource: TemplateResource, duties: FileDuties, settings: FileSettings, history: TargetHistory) {
     this.#resource = resource;
@@ -120,6 +122,7 @@ export class TargetFile {
       await dropPrevious(place.dest);
       unproven = false;
     }
+    this.#followsUnproven = unproven;
     const file = { content, shown, place, current, keepsPrevious, unproven, path: undefined };
     if (!current.inSync) {
       guardSize(this.#resource, current.content, content);
@@ -208,10 +211,10 @@ export class TargetFile {
     });
   }
 
-  /** Returns the last accepted content, if any is kept, and the current one. */
+  /** Returns the content that the service uses, if that is known, and the current one. */
   async versions(): Promise<{ before: string | undefined; after: string | undefined }> {
     const [before, after] = await Promise.all([readPrevious(this.#dest), readFile(this.#dest)]);
-    return { before: before?.toString('latin1'), after: after.toString('latin1') };
+    return { before: this.#followsUnproven ? undefined : before?.toString('latin1'), after: after.toString('latin1') };
   }
 
   /** A renderer without the key file masks, too: another one may have opened the same values into this file. */

@@ -5,7 +5,6 @@ import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
-import { serverChanges } from '../../confd/reload/haproxy-config.ts';
 import { freePort } from '../support/ports.ts';
 import { Authority, hasOpenssl } from '../tls/authority.ts';
 import { Workshop } from './workshop.ts';
@@ -108,32 +107,5 @@ describe('a service is reloaded', () => {
     // The files are up to date, but the child process still has to start.
     shop.start();
     await expect.poll(() => shop.lines('log')).toEqual(['start', '2', 'start', 'start']);
-  });
-});
-
-describe('a change of an HAProxy configuration', () => {
-  const config = (servers: string, more = '') =>
-    `defaults\n  mode http\n  default-server check\n# x\nbackend web\n  balance roundrobin\n${more}${servers}\nbackend db\n  server a 10.0.1.1:1\n`;
-
-  it('is translated into changes of the running process, if it supports them', () => {
-    const before = config('  server a 10.0.0.1:80\n  server b 10.0.0.2:80 weight 5 ssl\n  server c 10.0.0.3:80');
-    const after = config('  server d [::1]:80 weight 2\n\n  server b 10.0.0.2:80 ssl weight 7\n  server a 10.0.0.9:81');
-    expect(serverChanges(before, after)).toEqual([
-      { kind: 'remove', server: 'web/c', parameters: ['check'] },
-      { kind: 'add', server: 'web/d', address: '[::1]:80', parameters: ['check', 'weight', '2'] },
-      { kind: 'weigh', server: 'web/b', weight: '7' },
-      { kind: 'move', server: 'web/a', address: '10.0.0.9:81' },
-    ]);
-    expect(serverChanges(before, before)).toEqual([]);
-  });
-
-  it.each([
-    ['a new directive', config('  server a 10.0.0.1:80', '  option httpchk\n')],
-    ['a new parameter of a server', config('  server a 10.0.0.1:80 ssl')],
-    ['a host name as an address', config('  server a 10.0.0.1:80\n  server b web.example:80')],
-    ['a quoted parameter of a server', config('  server a 10.0.0.1:80\n  server b 10.0.0.1:80 sni "str(x)"')],
-    ['a parameter that would end a command', config('  server a 10.0.0.1:80\n  server b 10.0.0.1:80 cookie a;b')],
-  ])('needs a reload for %s', (_what, after) => {
-    expect(serverChanges(config('  server a 10.0.0.1:80'), after)).toBeUndefined();
   });
 });

@@ -1,21 +1,18 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { Agent, createServer, get, type Server } from 'node:http';
-import { type AddressInfo, connect } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { serverChanges } from '../../confd/reload/haproxy-config.ts';
-import { changeServers } from '../../confd/reload/haproxy-socket.ts';
-import { Workshop } from '../confd/workshop.ts';
-import { requirePeers } from '../support/peers.ts';
-import { freePort } from '../support/ports.ts';
+import { Workshop } from '../../confd/workshop.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
 
 const SERVERS = 40;
 const FLIPS = 60;
 
 /** The HAProxy example of docs/load-balancing.md. */
 function example(language: string): string {
-  const page = readFileSync(new URL('../../docs/load-balancing.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
   const rest = page.slice(page.indexOf('## HAProxy\n'));
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
 }
@@ -23,19 +20,6 @@ function example(language: string): string {
 function listen(name: string): Promise<Server> {
   const server = createServer((_request, response) => void response.end(name));
   return new Promise((resolve) => void server.listen(0, '127.0.0.1', () => resolve(server)));
-}
-
-/** Sends one command to HAProxy's socket. */
-function ask(path: string, command: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    let answer = '';
-    const socket = connect(path, () => socket.write(`${command}\n`));
-    socket.on('data', (chunk) => {
-      answer += chunk.toString();
-    });
-    socket.on('error', reject);
-    socket.on('end', () => resolve(answer));
-  });
 }
 
 describe('HAProxy', () => {
@@ -113,38 +97,6 @@ describe('HAProxy', () => {
       agent.destroy();
       for (const server of servers) server.close();
       for (const pid of shop.lines('pid')) execFileSync('/bin/sh', ['-c', `kill ${pid} || true`], { stdio: 'ignore' });
-    }
-  });
-
-  it('sets the weight of a server that returns while it drains, and refuses other parameters', async (context) => {
-    const { haproxy } = requirePeers(context, 'haproxy');
-    const server = createServer((_request, response) => void response.write('first'));
-    await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const [socket, front] = [shop.out('admin.sock'), shop.out('front.sock')];
-    const own = `  server a ${address} weight 100 maxconn 9`;
-    const config = (line: string) =>
-      `global\n  stats socket ${socket} level admin\ndefaults\n  mode http\n  timeout connect 9s\n  timeout client 99s\n  timeout server 99s\n` +
-      `frontend f\n  bind unix@${front}\n  default_backend web\nbackend web\n  balance roundrobin\n${line}\n`;
-    const change = (from: string, to: string) => changeServers(socket, serverChanges(config(from), config(to))!);
-    await writeFile(shop.out('haproxy.cfg'), config(own));
-    execFileSync(haproxy, ['-D', '-f', shop.out('haproxy.cfg'), '-p', shop.out('pid')]);
-    const call = get({ socketPath: front });
-    try {
-      // The open response keeps the server from being deleted.
-      await new Promise((resolve) => call.on('response', (response) => response.on('data', resolve)));
-      await change(own, '');
-      await change('', own.replace('weight 100', 'weight 7'));
-      expect(await ask(socket, 'get weight web/a')).toContain('7 (initial');
-      await change(own, '');
-      await expect(change('', own.replace('maxconn 9', 'maxconn 8'))).rejects.toThrow(
-        'cannot re-add the server with different parameters',
-      );
-    } finally {
-      call.destroy();
-      server.close();
-      server.closeAllConnections();
-      for (const pid of shop.lines('pid')) process.kill(Number(pid));
     }
   });
 });

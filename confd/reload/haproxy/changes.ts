@@ -1,0 +1,62 @@
+/** Compares two HAProxy configurations, and finds the server changes that have the same result as a reload. */
+import { type Backend, parseConfiguration } from './config.ts';
+import { canBeAdded, haveSameAddress, haveSameOptions, type Server } from './server.ts';
+
+export interface ServerChange {
+  readonly kind: 'add' | 'move' | 'weigh' | 'remove';
+  readonly backend: Backend;
+  /** `backend/server` */
+  readonly id: string;
+  /** The new state, or the last state of a removed server. */
+  readonly server: Server;
+}
+
+/** Returns the changes, or the reason why HAProxy needs a reload. */
+export function planChanges(before: string, after: string): ServerChange[] | string {
+  const [old, wanted] = [parseConfiguration(before), parseConfiguration(after)];
+  if (old === undefined || wanted === undefined) return 'the file uses syntax that runtime updates do not support';
+  if (old.structure !== wanted.structure) return 'a setting changed, or a server with unsupported settings';
+  const changes: ServerChange[] = [];
+  for (const [name, backend] of wanted.backends) {
+    const planned = planBackend(old.backends.get(name)!, backend);
+    if (typeof planned === 'string') return planned;
+    for (const change of planned) changes.push(change);
+  }
+  return changes;
+}
+
+function planBackend(old: Backend, wanted: Backend): ServerChange[] | string {
+  const backend = wanted.name;
+  if (!keepsBackupOrder(old, wanted)) return `the order of the backups in ${backend} changed`;
+  const changes: ServerChange[] = [];
+  const plan = (kind: ServerChange['kind'], name: string, server: Server) =>
+    changes.push({ kind, backend: wanted, id: `${backend}/${name}`, server });
+  for (const [name, server] of wanted.servers) {
+    const known = old.servers.get(name);
+    if (known === undefined) {
+      if (!canBeAdded(server)) return `${backend}/${name} has options that cannot be set at runtime`;
+      // HAProxy 2.6 starts to balance to such a server once a request is pinned to it, and crashes after deleting it.
+      if (wanted.algorithm === 'leastconn' && Number(server.weight) === 0) return `${backend}/${name} has weight 0`;
+      plan('add', name, server);
+      continue;
+    }
+    if (!haveSameOptions(known, server)) return `the options of ${backend}/${name} changed`;
+    const [isMoved, isWeighed] = [!haveSameAddress(known, server), known.weight !== server.weight];
+    // An agent's last verdict would outlive a move, and its percentages refer to the weight at load time.
+    if ((isMoved || isWeighed) && server.options.has('agent-check')) return `${backend}/${name} has an agent check`;
+    // A server that was down would warm up at its new address.
+    if (isMoved && server.options.has('slowstart')) return `${backend}/${name} has a slow start`;
+    if (isMoved) plan('move', name, server);
+    if (isWeighed) plan('weigh', name, server);
+  }
+  for (const [name, server] of old.servers) if (!wanted.servers.has(name)) plan('remove', name, server);
+  return changes;
+}
+
+/** The socket cannot choose a server's position, so several ranked backups allow only removals. */
+function keepsBackupOrder(old: Backend, { rankedBackups }: Backend): boolean {
+  if (rankedBackups.length <= 1) return true;
+  const wanted = new Set(rankedBackups);
+  const kept = old.rankedBackups.filter((name) => wanted.has(name));
+  return rankedBackups.every((name, index) => kept[index] === name);
+}

@@ -1,0 +1,156 @@
+/**
+ * Splits an HAProxy configuration into the servers that are fully understood and everything else. The parser never
+ * guesses: a server counts only if it knows every directive of its backend, its defaults and its own line.
+ */
+import {
+  LOAD_TIME_FETCHES,
+  NEUTRAL_DIRECTIVES,
+  NEUTRAL_OPTIONS,
+  OTHER_SECTIONS,
+  UNORDERED_ALGORITHMS,
+} from './directives.ts';
+import { parseServer, type Server } from './server.ts';
+
+export interface Backend {
+  readonly name: string;
+  readonly servers: ReadonlyMap<string, Server>;
+  /** The servers that may be backups, in order, if only the first healthy backup receives traffic. */
+  readonly rankedBackups: readonly string[];
+  readonly isHttp: boolean;
+  readonly algorithm: string | undefined;
+}
+
+export interface Configuration {
+  /** All lines except those of the servers in `backends`. */
+  readonly structure: string;
+  readonly backends: ReadonlyMap<string, Backend>;
+}
+
+/** The settings that a section inherits from `defaults`. */
+interface Settings {
+  isUnderstood: boolean;
+  isHttp: boolean;
+  algorithm?: string;
+  usesAllBackups: boolean;
+  defaultServer: readonly string[];
+}
+
+interface Line {
+  readonly text: string;
+  readonly words: readonly string[];
+}
+
+interface Section {
+  readonly header: Line;
+  readonly lines: Line[];
+}
+
+const BUILT_IN: Readonly<Settings> = { isUnderstood: true, isHttp: false, usesAllBackups: false, defaultServer: [] };
+const UNKNOWN: Readonly<Settings> = { ...BUILT_IN, isUnderstood: false };
+const PROXY_SECTIONS = new Set(['defaults', 'backend', 'listen']);
+/** A word that means the same in the file and on the socket: no quotes, escapes, variables or command separators. */
+const PLAIN_WORD = /^[\w.:,+=/@*!()[\]-]+$/;
+
+/** Returns undefined if not even the division into sections is certain. */
+export function parseConfiguration(text: string): Configuration | undefined {
+  const lines = splitLines(text);
+  const sections = splitSections(lines);
+  if (sections === undefined || hasLateTlsDefaults(lines)) return undefined;
+  if (lines.some((line) => LOAD_TIME_FETCHES.test(line.text))) return undefined;
+  const backends = new Map<string, Backend>();
+  const parsed = new Set<Line>();
+  const namedDefaults = new Map<string, Readonly<Settings>>();
+  // A file that starts with a backend is one of several, and inherits defaults from another.
+  let lastDefaults = sections[0]?.header.words[0] === 'global' ? BUILT_IN : UNKNOWN;
+  for (const { header, lines: body } of sections) {
+    const { kind, name, from } = parseHeader(header);
+    if (!PROXY_SECTIONS.has(kind)) continue;
+    const implicit = kind === 'defaults' ? BUILT_IN : lastDefaults;
+    const settings = { ...(from === undefined ? implicit : (namedDefaults.get(from) ?? UNKNOWN)) };
+    if (kind === 'defaults') {
+      for (const { words } of body) applyDirective(settings, words);
+      lastDefaults = settings;
+      namedDefaults.set(name, namedDefaults.has(name) ? UNKNOWN : settings);
+    } else if (backends.has(name)) return undefined;
+    else backends.set(name, parseBackend(name, body, settings, parsed));
+  }
+  const structure = lines.flatMap((line) => (parsed.has(line) ? [] : [line.text])).join('\n');
+  return { structure, backends };
+}
+
+function splitLines(text: string): Line[] {
+  return text.split('\n').flatMap((raw) => {
+    // After a quote or backslash, `#` may not start a comment.
+    const code = /^([^"'\\#]*)#/.exec(raw)?.[1] ?? raw;
+    const words = code.match(/[^ \t\r]+/g);
+    return words === null ? [] : [{ text: code.trim(), words }];
+  });
+}
+
+function splitSections(lines: readonly Line[]): Section[] | undefined {
+  const sections: Section[] = [];
+  for (const line of lines) {
+    const keyword = line.words[0]!;
+    // A conditional (`.if`), or a quoted or variable keyword, could hide a section header.
+    if (!/^\w[\w.-]*$/.test(keyword)) return undefined;
+    if (PROXY_SECTIONS.has(keyword) && !arePlain(line.words)) return undefined;
+    if (PROXY_SECTIONS.has(keyword) || OTHER_SECTIONS.has(keyword)) sections.push({ header: line, lines: [] });
+    else sections.at(-1)?.lines.push(line);
+  }
+  return sections;
+}
+
+/** Global TLS settings do not apply to the servers above them, but to all that are added at runtime. */
+function hasLateTlsDefaults(lines: readonly Line[]): boolean {
+  const firstProxy = lines.findIndex(({ words }) => PROXY_SECTIONS.has(words[0]!));
+  return lines.slice(firstProxy).some(({ text }) => /^(?:ssl-default-server-|ca-base|crt-base)/.test(text));
+}
+
+/** `KIND [NAME] [from DEFAULTS]` */
+function parseHeader({ words }: Line): { kind: string; name: string; from: string | undefined } {
+  const hasFrom = words.length > 2 && words.at(-2) === 'from';
+  const [kind, name = ''] = hasFrom ? words.slice(0, -2) : words;
+  return { kind: kind!, name, from: hasFrom ? words.at(-1) : undefined };
+}
+
+/** Adds the lines of the returned servers to `parsed`. */
+function parseBackend(backend: string, lines: readonly Line[], settings: Settings, parsed: Set<Line>): Backend {
+  const declared = new Map<string, { line: Line; server: Server | undefined }>();
+  for (const line of lines) {
+    const [keyword, name = '', address = '', ...options] = line.words;
+    if (keyword !== 'server') applyDirective(settings, line.words);
+    else if (declared.has(name) || !PLAIN_WORD.test(name)) settings.isUnderstood = false;
+    else {
+      // `default-server` applies only to the servers after it.
+      const words = [...settings.defaultServer, ...options];
+      declared.set(name, { line, server: arePlain(words) ? parseServer(address, words) : undefined });
+    }
+  }
+  const servers = new Map<string, Server>();
+  const rankedBackups: string[] = [];
+  const { isUnderstood, isHttp, algorithm } = settings;
+  const isSupported = isUnderstood && (algorithm === undefined || UNORDERED_ALGORITHMS.has(algorithm));
+  for (const [name, { line, server }] of isSupported ? declared : []) {
+    if (!settings.usesAllBackups && (server?.options.has('backup') ?? true)) rankedBackups.push(name);
+    if (server === undefined) continue;
+    servers.set(name, server);
+    parsed.add(line);
+  }
+  return { name: backend, servers, rankedBackups, isHttp, algorithm };
+}
+
+function applyDirective(settings: Settings, words: readonly string[]): void {
+  const isNegated = words[0] === 'no';
+  const [keyword = '', ...args] = isNegated ? words.slice(1) : words;
+  const [first = ''] = args;
+  if (keyword === 'default-server') settings.defaultServer = [...settings.defaultServer, ...args];
+  else if (keyword === 'mode' && (first === 'http' || first === 'tcp')) settings.isHttp = first === 'http';
+  else if (keyword === 'option' && first === 'allbackups') settings.usesAllBackups = !isNegated;
+  else if (keyword === 'option') settings.isUnderstood &&= NEUTRAL_OPTIONS.has(first);
+  else if (keyword === 'balance') settings.algorithm = first.replace(/\(\d+\)$/, '');
+  else settings.isUnderstood &&= NEUTRAL_DIRECTIVES.has(keyword);
+}
+
+function arePlain(words: readonly string[]): boolean {
+  return words.every((word) => PLAIN_WORD.test(word));
+}

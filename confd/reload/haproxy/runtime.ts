@@ -1,0 +1,179 @@
+/** Applies server changes to a running HAProxy through its runtime socket. */
+import type { ServerChange } from './changes.ts';
+import { formatServer, haveSameAddress, haveSameOptions, type Server } from './server.ts';
+import { Session } from './session.ts';
+
+/** A command, and what its response must match. */
+interface Step {
+  readonly command: string;
+  readonly wanted: RegExp;
+}
+
+const NOTHING = /^$/;
+const GONE = /Server deleted|No such server/;
+const BUSY = /still has connections/;
+const GONE_OR_BUSY = new RegExp(`${GONE.source}|${BUSY.source}`);
+/** Limit on the removed servers that wait for their connections to close. A reload clears them. */
+export const DRAINING_MAX = 10_000;
+/** Limit on the removed servers that one update retries, because each attempt pauses all of HAProxy's threads. */
+const RETRIES_MAX = 8;
+
+/** Tracks one HAProxy between two reloads. After an error, its state is unknown and it must be reloaded. */
+export class HaproxyRuntime {
+  readonly #socketPath: string;
+  /** Removed servers that HAProxy could not delete yet because they had connections, by ID. They are in maintenance. */
+  readonly #draining = new Map<string, Server>();
+
+  constructor(socketPath: string) {
+    this.#socketPath = socketPath;
+  }
+
+  /** Adds servers before removing any, so that a backend is never empty. */
+  async apply(changes: readonly ServerChange[]): Promise<void> {
+    if (changes.length === 0) return;
+    const ofKind = (kind: ServerChange['kind']) => changes.filter((change) => change.kind === kind);
+    const session = new Session(this.#socketPath);
+    try {
+      await session.open();
+      await this.#add(session, ofKind('add'));
+      await runSteps(session, [...ofKind('move').flatMap(moveSteps), ...ofKind('weigh').map(weightStep)]);
+      await verifyMoves(session, ofKind('move'));
+      await this.#deleteDrained(session);
+      await this.#remove(session, ofKind('remove'));
+    } finally {
+      session.close();
+    }
+  }
+
+  /** Servers that are still busy go to the end of the queue. */
+  async #deleteDrained(session: Session): Promise<void> {
+    const oldest = [...this.#draining].slice(0, RETRIES_MAX);
+    const answers = await session.run(oldest.map(([id]) => `del server ${id}`));
+    for (const [index, [id, server]] of oldest.entries()) {
+      this.#draining.delete(id);
+      if (BUSY.test(answers[index]!)) this.#draining.set(id, server);
+    }
+  }
+
+  /** A removed server may still exist under the same name. It is deleted first, or revived if it has connections. */
+  async #add(session: Session, changes: readonly ServerChange[]): Promise<void> {
+    const answers = await session.run(changes.map(({ id }) => `del server ${id}`));
+    const numbers = await chooseNumbers(session, changes);
+    const steps: Step[] = [];
+    const moved: ServerChange[] = [];
+    for (const [index, change] of changes.entries()) {
+      const { id, server } = change;
+      const draining = BUSY.test(answers[index]!) ? this.#draining.get(id) : undefined;
+      this.#draining.delete(id);
+      if (draining === undefined) steps.push(addStep(change, numbers.get(change)));
+      else if (haveSameOptions(draining, server)) {
+        steps.push(addressStep(change), weightStep(change));
+        if (!haveSameAddress(draining, server)) moved.push(change);
+      } else throw new Error(`${id}: cannot re-add the server with different options while it still has connections`);
+    }
+    await runSteps(session, steps);
+    await verifyMoves(session, moved);
+    await runSteps(session, changes.flatMap(startSteps));
+  }
+
+  async #remove(session: Session, changes: readonly ServerChange[]): Promise<void> {
+    await runSteps(session, changes.flatMap(stopSteps));
+    const answers = await runSteps(session, changes.map(deleteStep));
+    for (const [index, { id, server }] of changes.entries()) {
+      if (BUSY.test(answers[index]!)) this.#draining.set(id, server);
+    }
+    if (this.#draining.size > DRAINING_MAX) {
+      throw new Error(`more than ${DRAINING_MAX} removed servers still have connections`);
+    }
+  }
+}
+
+async function runSteps(session: Session, steps: readonly Step[]): Promise<string[]> {
+  const answers = await session.run(steps.map(({ command }) => command));
+  for (const [index, { command, wanted }] of steps.entries()) {
+    if (!wanted.test(answers[index]!)) throw new Error(`${command}: ${answers[index]}`);
+  }
+  return answers;
+}
+
+function silent(command: string): Step {
+  return { command, wanted: NOTHING };
+}
+
+function addStep({ id, server }: ServerChange, number: number | undefined): Step {
+  const command = `add server ${id} ${formatServer(server)}${number === undefined ? '' : ` id ${number}`}`;
+  return { command, wanted: /New server registered/ };
+}
+
+/** A server from the file starts healthy, with its checks running. An added one starts in maintenance, without them. */
+function startSteps({ id, server: { options } }: ServerChange): Step[] {
+  return [
+    ...(options.has('check') ? [`enable health ${id}`] : []),
+    ...(options.has('agent-check') ? [`enable agent ${id}`, `set server ${id} agent up`] : []),
+    `set server ${id} state ready`,
+  ].map(silent);
+}
+
+function addressStep({ id, server: { host, port } }: ServerChange): Step {
+  return {
+    command: `set server ${id} addr ${host} port ${port}`,
+    wanted: /changed from|no need to change|nothing changed/,
+  };
+}
+
+/** The health of the old address says nothing about the new one. */
+function moveSteps(change: ServerChange): Step[] {
+  const { id, server } = change;
+  return [addressStep(change), ...(server.options.has('check') ? [silent(`set server ${id} health up`)] : [])];
+}
+
+function weightStep({ id, server }: ServerChange): Step {
+  return silent(`set server ${id} weight ${server.weight}`);
+}
+
+function stopSteps({ id, server }: ServerChange): Step[] {
+  const commands = [
+    ...(server.options.has('agent-check') ? [`disable agent ${id}`] : []),
+    `set server ${id} state maint`,
+  ];
+  return commands.map((command) => ({ command, wanted: /^$|No such server/ }));
+}
+
+/** A server with an agent must not remain, because a last reply of `ready` would end its maintenance. */
+function deleteStep({ id, server }: ServerChange): Step {
+  return { command: `del server ${id}`, wanted: server.options.has('agent-check') ? GONE : GONE_OR_BUSY };
+}
+
+/**
+ * A move closes only idle connections. One that is in use returns to the pool, and carries further requests to the old
+ * address for as long as the traffic lasts.
+ */
+async function verifyMoves(session: Session, moves: readonly ServerChange[]): Promise<void> {
+  for (const backend of new Set(moves.map((move) => move.backend))) {
+    if (!backend.isHttp) continue;
+    const rows = await session.readTable(`show servers conn ${backend.name}`);
+    const unused = rows.filter((row) => row.used_cur === '0' && row.idle_cur === '0');
+    const unusedIds = new Set(unused.map((row) => row['bkname/svname']));
+    const busy = moves.find((move) => move.backend === backend && !unusedIds.has(move.id));
+    if (busy !== undefined) throw new Error(`${busy.id}: the server may still have connections to its old address`);
+  }
+}
+
+/**
+ * Chooses the numeric IDs of servers that `balance random` places on its hash ring. HAProxy 2.6 hashes the ID before it
+ * assigns one, so all added servers would share the same points, and most would receive no traffic.
+ */
+async function chooseNumbers(session: Session, adds: readonly ServerChange[]): Promise<Map<ServerChange, number>> {
+  const numbers = new Map<ServerChange, number>();
+  for (const backend of new Set(adds.map((add) => add.backend))) {
+    if (backend.algorithm !== 'random') continue;
+    const rows = await session.readTable(`show servers state ${backend.name}`);
+    const taken = new Set(rows.map((row) => Number(row.srv_id)));
+    let number = 1;
+    for (const add of adds.filter((each) => each.backend === backend)) {
+      while (taken.has(number)) number++;
+      numbers.set(add, number++);
+    }
+  }
+  return numbers;
+}

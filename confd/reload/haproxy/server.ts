@@ -1,0 +1,103 @@
+/** Resolves the options of an HAProxy server, and translates them into the arguments of `add server`. */
+import { isIP, isIPv4, isIPv6 } from 'node:net';
+
+/** The options in effect, after `default-server` and overrides. The value of a flag is empty. */
+export type ServerOptions = ReadonlyMap<string, string>;
+
+export interface Server {
+  readonly host: string;
+  readonly port: string;
+  readonly weight: string;
+  /** Without the weight. */
+  readonly options: ServerOptions;
+}
+
+const FLAGS = new Set([
+  ...['agent-check', 'backup', 'check', 'check-send-proxy', 'check-ssl', 'send-proxy', 'send-proxy-v2'],
+  ...['no-ssl-reuse', 'no-sslv3', 'no-tls-tickets', 'no-tlsv10', 'no-tlsv11', 'ssl'],
+]);
+/** Flags that `no-FLAG` turns off without side effects. */
+const NEGATABLE = new Set(['agent-check', 'backup', 'check', 'ssl']);
+const WITH_VALUE = new Set([
+  ...[
+    'addr',
+    'check-sni',
+    'downinter',
+    'error-limit',
+    'fall',
+    'fastinter',
+    'inter',
+    'observe',
+    'on-error',
+    'port',
+    'rise',
+  ],
+  ...['agent-addr', 'agent-inter', 'agent-port', 'agent-send'],
+  ...['maxconn', 'maxqueue', 'pool-max-conn', 'pool-purge-delay', 'weight'],
+  ...['ca-file', 'ciphers', 'ciphersuites', 'crt', 'sni', 'ssl-max-ver', 'ssl-min-ver', 'verify', 'verifyhost'],
+]);
+/**
+ * Options with a value that `add server` rejects or treats differently, at least in HAProxy 2.6: an added server would not
+ * multiplex HTTP/2, and would start slowly although it does not after a reload.
+ */
+const FILE_ONLY = new Set(['alpn', 'check-alpn', 'check-proto', 'cookie', 'minconn', 'proto', 'slowstart']);
+/** Options with a value that have no effect on a server with an IP address. */
+const FOR_HOST_NAMES = new Set(['init-addr', 'resolve-opts', 'resolve-prefer', 'resolvers']);
+
+/** The defaults of a server in the file. In HAProxy 2.6, `add server` uses 0 instead, which disables connection reuse. */
+const FILE_DEFAULTS: ServerOptions = new Map([
+  ['error-limit', '10'],
+  ['on-error', 'fail-check'],
+  ['pool-max-conn', '-1'],
+  ['pool-purge-delay', '5s'],
+]);
+
+/** `words`: those of all applicable `default-server` lines, then the server's own. Returns undefined if not understood. */
+export function parseServer(address: string, words: readonly string[]): Server | undefined {
+  const [, ipv6 = '', ipv4 = '', port] = /^(?:\[(.+)\]|(.+)):([1-9]\d{0,4})$/.exec(address) ?? [];
+  const options = parseOptions(words);
+  if (port === undefined || !(isIPv6(ipv6) || isIPv4(ipv4)) || options === undefined) return undefined;
+  const weight = options.get('weight') ?? '1';
+  options.delete('weight');
+  return /^\d+$/.test(weight) ? { host: ipv6 || ipv4, port, weight, options } : undefined;
+}
+
+function parseOptions(words: readonly string[]): Map<string, string> | undefined {
+  const options = new Map<string, string>();
+  for (let i = 0; i < words.length; i++) {
+    const name = words[i]!;
+    if (FLAGS.has(name)) options.set(name, '');
+    else if (name.startsWith('no-') && NEGATABLE.has(name.slice(3))) options.delete(name.slice(3));
+    else if (i + 1 === words.length) return undefined;
+    else if (WITH_VALUE.has(name) || FILE_ONLY.has(name)) options.set(name, words[++i]!);
+    else if (FOR_HOST_NAMES.has(name)) i++;
+    else return undefined;
+  }
+  // HAProxy resolves host names only while it loads the file.
+  const hasHostName = ['addr', 'agent-addr'].some((name) => options.has(name) && isIP(options.get(name)!) === 0);
+  return hasHostName ? undefined : options;
+}
+
+export function haveSameOptions({ options: a }: Server, { options: b }: Server): boolean {
+  return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value);
+}
+
+export function haveSameAddress(a: Server, b: Server): boolean {
+  return a.host === b.host && a.port === b.port;
+}
+
+export function canBeAdded({ options }: Server): boolean {
+  return [...options.keys()].every((name) => !FILE_ONLY.has(name));
+}
+
+/** Spells out everything that HAProxy infers for a server in the file, but not for one that is added at runtime. */
+export function formatServer({ host, port, weight, options }: Server): string {
+  const all = new Map([...FILE_DEFAULTS, ...options, ['weight', weight]]);
+  if (options.has('check') && !options.has('port') && !options.has('addr')) {
+    if (options.has('ssl')) all.set('check-ssl', '');
+    if (options.has('send-proxy') || options.has('send-proxy-v2')) all.set('check-send-proxy', '');
+  }
+  if (options.has('maxconn')) all.set('minconn', options.get('maxconn')!);
+  const address = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
+  return [address, ...[...all].flat().filter((word) => word !== '')].join(' ');
+}
