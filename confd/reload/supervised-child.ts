@@ -83,7 +83,7 @@ export class SupervisedChild {
   #start(): Program {
     const { log } = this;
     const stdio: StdioOptions = ['ignore', 'inherit', 'inherit'];
-    const program = new Program(this.#command, { stdio, interruptsTraps: false, fallbackScope: 'process', log });
+    const program = new Program(this.#command, { stdio, traps: 'delegate', fallbackScope: 'process', log });
     const startedMs = performance.now();
     this.#program = program;
     this.#isRunning = program.pid !== undefined;

@@ -1,6 +1,9 @@
 /**
  * Starts a command, and tracks it together with every process that it starts. command.ts builds one-shot commands on it,
  * and program.ts supervised programs. No group outlives this process unless it has been released.
+ *
+ * The command leads a new session. Its members include the groups that it creates, as `timeout` and `tini` do, but not
+ * daemons, which start a session of their own.
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
@@ -20,7 +23,7 @@ export interface GroupOptions {
   readonly stdio: StdioOptions;
   readonly env?: NodeJS.ProcessEnv | undefined;
   /** Keeps the command in our own process group, and lists the processes that belong to it. See terminal.ts. */
-  readonly findMembers?: ((command: number) => ProcessInfo[]) | undefined;
+  readonly findMembers?: (() => ProcessInfo[]) | undefined;
 }
 
 const POLL_MS = 20;
@@ -48,9 +51,9 @@ export function sendSignal(pid: number, name: NodeJS.Signals | 0): boolean {
   }
 }
 
-/** A process that daemonizes leaves its group. */
+/** A process that daemonizes leaves its session. */
 export function isStillMember(member: ProcessInfo): boolean {
-  return isRunning(member) && readProcess(member.pid)?.group === member.group;
+  return isRunning(member) && readProcess(member.pid)?.session === member.session;
 }
 
 export class ProcessGroup {
@@ -89,22 +92,34 @@ export class ProcessGroup {
     return this.#scan().filter(({ isZombie }) => !isZombie);
   }
 
-  /** Signals every member. */
+  /** Signals the command's own process group. */
   signal(name: NodeJS.Signals): void {
     if (!this.#isTracked) return;
     if (this.#findMembers === undefined) sendSignal(-this.pid!, name);
-    else for (const { pid } of this.members()) sendSignal(pid, name);
+    else for (const member of this.members()) if (!this.isNested(member)) sendSignal(member.pid, name);
+  }
+
+  /** Signals the members in nested groups too. */
+  signalAll(name: NodeJS.Signals): void {
+    this.signal(name);
+    for (const member of this.members()) if (this.isNested(member)) sendSignal(member.pid, name);
+  }
+
+  /** Whether a member is in a group that the command has created. Its launcher usually forwards signals to it. */
+  isNested({ group }: ProcessInfo): boolean {
+    return group !== this.pid && group !== readProcess(process.pid)?.group;
   }
 
   /** Sends SIGTERM, and SIGKILL after `graceMs`. Resolves when the group is gone. */
   async terminate(graceMs: number): Promise<void> {
     const deadline = performance.now() + graceMs;
-    if (graceMs > 0) this.signal('SIGTERM');
+    if (graceMs > 0) this.signalAll('SIGTERM');
     while (this.#isAlive() && performance.now() < deadline) await sleep(POLL_MS);
     // Even SIGKILL takes time, and a process holds its ports and locks until it has exited.
-    for (this.signal('SIGKILL'); this.#isAlive() && this.#lastSeen.length > 0; this.signal('SIGKILL')) {
-      await sleep(POLL_MS);
-    }
+    do {
+      this.signalAll('SIGKILL');
+      while (this.#lastSeen.some(isStillMember)) await sleep(POLL_MS);
+    } while (this.#isAlive() && this.#lastSeen.length > 0);
     this.release();
   }
 
@@ -120,18 +135,16 @@ export class ProcessGroup {
 
   #scan(): ProcessInfo[] {
     if (!this.#isTracked) return [];
-    return this.#findMembers?.(this.pid!) ?? listProcesses().filter(({ group }) => group === this.pid);
+    return this.#findMembers?.() ?? listProcesses().filter(({ session }) => session === this.pid);
   }
 
   #isAlive(): boolean {
     if (!this.#isTracked) return false;
-    const hasOwnGroup = this.#findMembers === undefined;
-    if (hasOwnGroup && !sendSignal(-this.pid!, 0)) return false;
     if (this.#lastSeen.some(isStillMember)) return true;
-    // The kernel counts zombies as members, and they stay forever in a container without an init process.
     const found = this.#scan();
     this.#lastSeen = found.filter(({ isZombie }) => !isZombie);
-    return this.#lastSeen.length > 0 || (hasOwnGroup && found.length === 0);
+    // The kernel's answer also counts zombies, which stay forever in a container without an init process.
+    return found.length > 0 ? this.#lastSeen.length > 0 : sendSignal(-this.pid!, 0);
   }
 
   /** Runs when this process exits without an orderly shutdown, so it has to block. */
@@ -139,10 +152,10 @@ export class ProcessGroup {
     const groups = [...ProcessGroup.#tracked];
     const deadline = performance.now() + EXIT_GRACE_MS;
     const blocker = new Int32Array(new SharedArrayBuffer(4));
-    for (const group of groups) group.signal('SIGTERM');
+    for (const group of groups) group.signalAll('SIGTERM');
     while (groups.some((group) => group.#isAlive()) && performance.now() < deadline) {
       Atomics.wait(blocker, 0, 0, POLL_MS);
     }
-    for (const group of groups) group.signal('SIGKILL');
+    for (const group of groups) group.signalAll('SIGKILL');
   }
 }

@@ -6,6 +6,7 @@ export interface ProcessInfo {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
+  readonly session: number;
   /** The foreground process group of its controlling terminal; undefined without a terminal. */
   readonly foregroundGroup: number | undefined;
   /** In clock ticks since boot. Distinguishes processes that reuse a PID. */
@@ -44,6 +45,7 @@ export function readProcess(pid: number): ProcessInfo | undefined {
     pid,
     parent: field(4),
     group: field(5),
+    session: field(6),
     foregroundGroup: field(7) === 0 ? undefined : field(8),
     startTime: field(22),
     // A process whose main thread has exited also has this state.

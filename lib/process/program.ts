@@ -14,7 +14,7 @@ import {
   ProcessGroup,
   sendSignal,
 } from './process-group.ts';
-import type { ProcessInfo } from './process-table.ts';
+import { listProcesses, type ProcessInfo } from './process-table.ts';
 import { type Routing, routeSignal, type SignalScope } from './signal-routing.ts';
 
 /** Limit on a graceful shutdown that no service manager supervises. */
@@ -39,6 +39,7 @@ export class Program {
   readonly #group: ProcessGroup;
   /** The members that have received a stop signal for which they have a handler. */
   readonly #stopping: ProcessInfo[] = [];
+  #isStopRequested = false;
   #hasExited = false;
   #hasEnded = false;
   #killTimer: NodeJS.Timeout | undefined;
@@ -60,9 +61,9 @@ export class Program {
   signal(name: NodeJS.Signals, scope: SignalScope): boolean {
     const { pid } = this;
     if (pid === undefined) return false;
-    const members = this.#group.members();
-    const route = this.#hasExited ? undefined : routeSignal(pid, members, name, this.#options);
-    const effective = scope === 'program' && members.length === 0 ? this.#options.fallbackScope : scope;
+    const table = listProcesses();
+    const route = this.#hasExited ? undefined : routeSignal(pid, table, name, this.#options);
+    const effective = scope === 'program' && table.length === 0 ? this.#options.fallbackScope : scope;
     if (effective === 'group') this.#group.signal(name);
     else if (route !== undefined) {
       for (const recipient of effective === 'process' ? [pid] : route.recipients) sendSignal(recipient, name);
@@ -73,7 +74,11 @@ export class Program {
   /** Sends a stop signal to the group, and SIGKILL after `killAfterMs`. */
   stop(name: NodeJS.Signals, killAfterMs: number | undefined): void {
     if (this.#hasEnded) return;
-    this.#stopping.push(...this.#group.members().filter(({ pid }) => readDisposition(pid, name) === 'handled'));
+    this.#isStopRequested = true;
+    this.#noteStopping(
+      this.#group.members().filter((member) => !this.#group.isNested(member)),
+      name,
+    );
     this.#group.signal(name);
     if (killAfterMs === undefined) return;
     this.#killTimer ??= setTimeout(() => {
@@ -84,7 +89,11 @@ export class Program {
   }
 
   kill(): void {
-    this.#group.signal('SIGKILL');
+    this.#group.signalAll('SIGKILL');
+  }
+
+  #noteStopping(members: readonly ProcessInfo[], name: NodeJS.Signals): void {
+    this.#stopping.push(...members.filter(({ pid }) => readDisposition(pid, name) === 'handled'));
   }
 
   /** A shell or npm exits at once on a stop signal, while the server behind it is still finishing its requests. */
@@ -93,7 +102,15 @@ export class Program {
     this.#hasExited = true;
     const deadline = performance.now() + STOP_TIMEOUT_MS;
     const hasTime = (): boolean => this.#killTimer !== undefined || performance.now() < deadline;
-    while (this.#stopping.some(isStillMember) && hasTime()) await sleep(POLL_MS);
+    const waitForHandlers = async (): Promise<void> => {
+      while (this.#stopping.some(isStillMember) && hasTime()) await sleep(POLL_MS);
+    };
+    await waitForHandlers();
+    // Nobody is left to forward the signal to nested groups, which also need time to shut down.
+    const nested = this.#isStopRequested ? this.#group.members().filter((member) => this.#group.isNested(member)) : [];
+    this.#noteStopping(nested, 'SIGTERM');
+    for (const { pid } of nested) sendSignal(pid, 'SIGTERM');
+    await waitForHandlers();
     this.#hasEnded = true;
     return exit;
   }

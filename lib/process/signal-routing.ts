@@ -2,14 +2,15 @@
  * Chooses the processes that receive a reload signal. Signaling the whole group kills the workers of a pre-forking server,
  * and signaling only the command kills the shell in front of the server. Instead:
  *
- * 1. The signal passes through shells, and through processes that ignore it, to the first other process on each branch.
- * 2. If one of those programs handles it, only the programs that handle it and the shells that trap it receive it. A `tee`
- *    in the same pipeline survives.
- * 3. If only a shell traps it, see {@link Routing.interruptsTraps}.
- * 4. If nothing handles it, it takes its default action on the programs and the shells, so the command ends as a whole.
+ * 1. The signal passes through shells, launchers and processes that ignore it, to the first program on each branch.
+ * 2. The programs that handle it and the shells that trap it receive it. Others, such as `tee` in a pipeline, are spared.
+ * 3. If nothing handles it, it takes its default action on all of them, so the command ends as a whole.
+ *
+ * {@link Routing.traps} refines this for shells that trap the signal.
  */
-import { type Disposition, isShell, readDisposition } from './disposition.ts';
+import { type Disposition, type Role, readDisposition, readRole } from './disposition.ts';
 import type { ProcessInfo } from './process-table.ts';
+import { managesSignal, readScript } from './traps.ts';
 
 /** `program` follows the rules above. `process` is the command alone, and `group` its whole process group. */
 export const SIGNAL_SCOPES = ['program', 'process', 'group'] as const;
@@ -17,10 +18,12 @@ export type SignalScope = (typeof SIGNAL_SCOPES)[number];
 
 export interface Routing {
   /**
-   * Whether the children of a shell that traps the signal receive it even without a handler. A trap runs only once the
-   * foreground command has ended, but the signal also kills a server that expects the trap to translate it.
+   * What scripts can expect, which differs because `roster exec` used to signal the group, and `exec_cmd` the command.
+   *
+   * - `interrupt`: a trap runs at once, because the signal also ends the command that the shell is waiting for.
+   * - `delegate`: a trap that controls a background job is the only recipient, so it can translate or withhold the signal.
    */
-  readonly interruptsTraps: boolean;
+  readonly traps: 'interrupt' | 'delegate';
 }
 
 export interface Route {
@@ -30,31 +33,36 @@ export interface Route {
 
 interface Candidate {
   readonly pid: number;
-  readonly isShell: boolean;
+  readonly role: Role;
   readonly disposition: Disposition;
 }
 
 export function routeSignal(
   command: number,
-  members: readonly ProcessInfo[],
+  table: readonly ProcessInfo[],
   name: NodeJS.Signals,
-  { interruptsTraps }: Routing,
+  { traps }: Routing,
 ): Route {
-  const candidates = findCandidates(command, members, name);
-  const handlers = candidates.filter(({ disposition }) => disposition === 'handled');
+  /** Lists parents before their children, so that a trap is pending by the time the foreground command ends. */
+  const findCandidates = (pid: number): Candidate[] => {
+    const role = readRole(pid);
+    const disposition = role === 'launcher' ? 'default' : readDisposition(pid, name);
+    const self = { pid, role, disposition };
+    const isWrapper = role === 'shell' || role === 'launcher';
+    if (!isWrapper && disposition !== 'ignored') return [self];
+    if (traps === 'delegate' && isTrap(self) && managesSignal(readScript(pid), name)) return [self];
+    const below = table.filter(({ parent }) => parent === pid).flatMap((child) => findCandidates(child.pid));
+    // A server that ignores the signal must not lose its workers to it.
+    return [self, ...(isWrapper ? below : below.filter(isHandler))];
+  };
+  const candidates = findCandidates(command);
+  const handlers = candidates.filter(isHandler);
   if (handlers.length === 0) return { recipients: candidates.map(({ pid }) => pid), isHandled: false };
-  const interrupts = interruptsTraps && handlers.every((handler) => handler.isShell);
-  const recipients = candidates.filter((each) => handlers.includes(each) || (interrupts && !each.isShell));
+  const interrupts = traps === 'interrupt' && handlers.some(isTrap);
+  const delaysTrap = ({ role }: Candidate): boolean => role === 'sleep' || (role !== 'shell' && handlers.every(isTrap));
+  const recipients = candidates.filter((each) => isHandler(each) || (interrupts && delaysTrap(each)));
   return { recipients: recipients.map(({ pid }) => pid), isHandled: true };
 }
 
-/** Lists parents before their children, so that a trap is pending by the time the foreground command ends. */
-function findCandidates(pid: number, members: readonly ProcessInfo[], name: NodeJS.Signals): Candidate[] {
-  const self = { pid, isShell: isShell(pid), disposition: readDisposition(pid, name) };
-  if (!self.isShell && self.disposition !== 'ignored') return [self];
-  const below = members
-    .filter(({ parent }) => parent === pid)
-    .flatMap((child) => findCandidates(child.pid, members, name));
-  // A server that ignores the signal must not lose its workers to it.
-  return [self, ...(self.isShell ? below : below.filter(({ disposition }) => disposition === 'handled'))];
-}
+const isHandler = ({ disposition }: Candidate): boolean => disposition === 'handled';
+const isTrap = (candidate: Candidate): boolean => candidate.role === 'shell' && isHandler(candidate);

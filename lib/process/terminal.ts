@@ -47,11 +47,10 @@ export class SharedTerminal {
   }
 
   /** The descendants of this process, other than daemons. Remembers them, in case they lose their parent. */
-  findMembers(command: number): ProcessInfo[] {
+  findMembers(): ProcessInfo[] {
     const table = listProcesses();
-    // An interactive shell makes itself the leader of a new group.
-    const groups = [readProcess(process.pid)?.group, command];
-    const candidates = table.filter(({ pid, group }) => groups.includes(group) && pid !== this.#sentinel?.pid);
+    const ownSession = readProcess(process.pid)?.session;
+    const candidates = table.filter(({ pid, session }) => session === ownSession && pid !== this.#sentinel?.pid);
     const isKnown = ({ pid, startTime }: ProcessInfo): boolean =>
       this.#known.some((known) => known.pid === pid && known.startTime === startTime);
     const members = new Set(candidates.filter((each) => each.parent === process.pid || isKnown(each)));

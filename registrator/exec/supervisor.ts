@@ -8,7 +8,7 @@ import { exitCodeOf, type Signals } from '../../lib/host/stop-requests.ts';
 import { inheritDescriptors, withListenPid } from '../../lib/process/descriptors.ts';
 import { collectOrphans } from '../../lib/process/orphans.ts';
 import type { Exit } from '../../lib/process/process-group.ts';
-import { Program } from '../../lib/process/program.ts';
+import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { isInteractive, SharedTerminal } from '../../lib/process/terminal.ts';
 import type { CommandConfig } from './command-config.ts';
@@ -53,8 +53,9 @@ export class Supervisor {
   /** Defined while the command runs. */
   #stop: Stop | undefined;
   #stopSignal: NodeJS.Signals | undefined;
-  /** Whether the command has received Ctrl-C from the terminal. Its exit is then no crash. */
-  #isInterrupted = false;
+  /** When the command last received Ctrl-C from the terminal. Its exit is then no crash. */
+  #interruptedMs: number | undefined;
+  #deferredRestart: NodeJS.Timeout | undefined;
   #isRestarting = false;
 
   constructor(options: SupervisorOptions) {
@@ -76,7 +77,7 @@ export class Supervisor {
         const { status, isRestart } = await this.#runOnce();
         await relay.settled;
         if (config === undefined || this.#stopSignal !== undefined) return status;
-        if (this.#isInterrupted && !isRestart) return status;
+        if (this.#interruptedMs !== undefined && !isRestart) return status;
         const drained = registration?.drain();
         if (!isRestart && !(await this.#recover(config, status, isFirst))) return status;
         await Promise.all([drained, this.#program?.gone]);
@@ -123,7 +124,8 @@ export class Supervisor {
     const stop = new Stop({ program, drain, killAfterMs, log });
     this.#program = program;
     this.#stop = stop;
-    this.#isInterrupted = this.#isRestarting = false;
+    this.#interruptedMs = undefined;
+    this.#isRestarting = false;
     const status = this.#toStatus(await program.ended);
     this.#stop = undefined;
     stop.close();
@@ -139,8 +141,8 @@ export class Supervisor {
     return new Program(withListenPid(command, env), {
       env,
       stdio: stdio === 'ignore' ? stdio : inheritDescriptors(descriptors),
-      findMembers: terminal && ((pid) => terminal.findMembers(pid)),
-      interruptsTraps: true,
+      findMembers: terminal && (() => terminal.findMembers()),
+      traps: 'interrupt',
       fallbackScope: 'group',
       log,
     });
@@ -176,6 +178,17 @@ export class Supervisor {
     const action = config.settings.onChange;
     if (this.#stop === undefined || this.#stop.begun || action === 'ignore') return;
     if (action === 'restart' && config.isApplied) return;
+    // After Ctrl-C, a server may be shutting down and must not come back. An interactive program keeps running.
+    const waitMs = (this.#interruptedMs ?? Number.NEGATIVE_INFINITY) + STOP_TIMEOUT_MS - performance.now();
+    if (action === 'restart' && waitMs > 0) {
+      this.#options.log.info(
+        { revision: config.revision, waitMs: Math.round(waitMs) },
+        'delaying the restart after Ctrl-C',
+      );
+      clearTimeout(this.#deferredRestart);
+      this.#deferredRestart = setTimeout(() => this.#applyChange(config), waitMs).unref();
+      return;
+    }
     this.#options.log.info({ revision: config.revision, action }, 'the configuration has changed');
     this.#isRestarting = action === 'restart';
     if (action === 'restart') void this.#stop.restart();
@@ -186,7 +199,7 @@ export class Supervisor {
     // Scripts often run `kill 0` when they are stopped, which reaches the wrapper if the group is shared.
     if (wasSentToGroup && name === 'SIGTERM' && this.#isRestarting) return;
     if (wasSentToGroup && name === 'SIGINT' && this.#stop?.begun === false) {
-      this.#isInterrupted = true;
+      this.#interruptedMs = performance.now();
       return;
     }
     this.#stopSignal = name;

@@ -25,7 +25,7 @@ async function start(shell: readonly string[], script: string, options: Partial<
   const notes = join(folder, 'notes');
   const text = `note() { echo "$1" >> ${notes}; }\n${script.replace('SERVER', log.server('prefork').join(' '))}\n`;
   await write(folder, { script: text });
-  const defaults = { stdio: 'ignore', interruptsTraps: true, fallbackScope: 'group', log: silentLogger } as const;
+  const defaults = { stdio: 'ignore', traps: 'interrupt', fallbackScope: 'group', log: silentLogger } as const;
   const command = [...shell, shell.at(-1) === '-c' ? text : join(folder, 'script')];
   program = new Program(command, { ...defaults, ...options });
   const readNotes = () => (existsSync(notes) ? readFileSync(notes, 'utf8').trim().split('\n') : []);
@@ -70,6 +70,48 @@ it('passes through a launcher that ignores the signal', async (context) => {
   await log.waitFor('SIGHUP');
 });
 
+it.for([
+  'flock lock SERVER',
+  'timeout 300 SERVER',
+  `echo '{"scripts":{"start":"SERVER"}}' > package.json; exec npm start --no-update-notifier`,
+])('passes through the launcher in: %s', async (script) => {
+  const { program, log } = await start(['sh'], `cd "$(dirname "$0")"; ${script}`);
+  await log.waitFor('start');
+  for (const count of [1, 2]) {
+    program.signal('SIGHUP', 'program');
+    await log.waitFor('SIGHUP', count);
+  }
+  program.stop('SIGTERM', undefined);
+  await program.gone;
+  expect(log.events.filter((event) => event !== 'SIGTERM')).toEqual(['start', 'SIGHUP', 'SIGHUP', 'exit']);
+  expect(log.running).toEqual([]);
+});
+
+it('reaches a program that waits for the signal without a handler, and spares its shell', async (context) => {
+  const { python3 } = requirePeers(context, 'python3');
+  const source =
+    'import signal; signal.pthread_sigmask(signal.SIG_BLOCK, [1]); print("started", flush=True); signal.sigwait([1])';
+  const { program, readNotes } = await start(['sh'], `${python3} -c '${source}' >> "$(dirname "$0")/notes"; exit 7`);
+  await expect.poll(readNotes).toEqual(['started']);
+  program.signal('SIGHUP', 'program');
+  expect(await program.ended).toEqual({ kind: 'exited', status: 7 });
+});
+
+it.for([
+  ["SERVER & trap 'kill -USR2 $!' HUP; while :; do wait; done", 'SIGUSR2'],
+  ['reload() { kill -USR2 $!; }; trap reload 1; SERVER & while :; do wait; done', 'SIGUSR2'],
+  ['for name in HUP; do trap "kill -USR2 \\$!" $name; done; SERVER & while :; do wait; done', 'SIGUSR2'],
+  ["trap 'echo reloading >&2' HUP; SERVER & while :; do wait; done", 'SIGHUP'],
+  ["trap 'note trapped' HUP; SERVER 2>&1 && true", 'SIGHUP'],
+  ['true & trap : HUP; SERVER; true', 'SIGHUP'],
+] as const)('when delegating to traps, %s delivers only %s', async ([script, event]) => {
+  const { program, log } = await start(['sh'], script, { traps: 'delegate' });
+  await log.waitFor('start');
+  program.signal('SIGHUP', 'program');
+  await log.waitFor(event);
+  expect(log.events).toEqual(['start', event]);
+});
+
 it('ends the whole command if nothing handles the signal', async () => {
   const { program, readNotes } = await start(['sh'], 'note started; while :; do sleep 300; done');
   await expect.poll(readNotes).toEqual(['started']);
@@ -92,7 +134,7 @@ it('interrupts the foreground command so that a trap can run', async () => {
 
 it('can leave a child without a handler to the trap that translates the signal', async () => {
   const script = `trap 'kill -USR1 $!; wait $!; exit $?' HUP; { note started; exec sleep 300; } & wait`;
-  const { program, readNotes } = await start(['sh'], script, { interruptsTraps: false });
+  const { program, readNotes } = await start(['sh'], script, { traps: 'delegate' });
   await expect.poll(readNotes).toEqual(['started']);
   program.signal('SIGHUP', 'program');
   expect(await program.ended).toEqual({ kind: 'exited', status: exitCodeOf('SIGUSR1') });

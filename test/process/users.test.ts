@@ -14,6 +14,7 @@ import { type Site, startRenderer, startWrapper } from './supervisors.ts';
 const PROGRAMS: Record<string, (log: EventLog) => Command> = {
   'a shell wrapper with exec': (log) => `exec ${log.server().join(' ')}`,
   'a shell wrapper without exec': (log) => `${log.server().join(' ')}; exit $?`,
+  'a job in a nested process group': (log) => ['bash', '-c', `set -m; ${log.server().join(' ')} & wait`],
   'a pre-forking server': (log) => log.server('prefork'),
   'a program that ignores SIGTERM': (log) => log.server('stubborn'),
   'a program that leaves a child behind': (log) => log.server('leaky'),

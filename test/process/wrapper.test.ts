@@ -83,6 +83,19 @@ describe('in a terminal', () => {
     expect(log.events).toEqual(['start', 'SIGINT', 'SIGINT', 'SIGINT', 'SIGUSR2']);
   });
 
+  it('a change does not restart a command that is shutting down after Ctrl-C', async (context) => {
+    const { log, change, type, shows } = await openTerminal(context);
+    type(`wrap ${log.server('stubborn').join(' ')}\n`);
+    await log.waitFor('start');
+    type('\x03');
+    await log.waitFor('SIGINT');
+    await change(1);
+    await shows('delaying the restart');
+    log.killAll();
+    await shows('[137] ');
+    expect(log.events).toEqual(['start', 'SIGINT']);
+  });
+
   it('signals that are sent only to the wrapper are still forwarded', async (context) => {
     const { log, type, shows, findWrapper } = await openTerminal(context);
     type(`wrap ${log.server('prefork').join(' ')}\n`);

@@ -1,0 +1,65 @@
+/** Reads the script of a running shell, for what /proc cannot show about its traps. These are heuristics, not a parser. */
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { constants } from 'node:os';
+import { resolve } from 'node:path';
+import { readArguments } from './process-table.ts';
+
+const SCRIPT_BYTES_MAX = 256 * 1024;
+const TRAP = /\btrap\s+(?:--\s+)?('[^']*'|"[^"]*"|[^\s;]+)((?:[ \t]+\w+)+)/g;
+/** An action that does nothing, or only logs. */
+const INERT_ACTION = /^(["']?)(?::|true|(?:echo|printf|logger)\b(?:[^;&|`(\n]|>&)*);?\1$/;
+/** A single `&` that is not part of a redirection. */
+const BACKGROUND_JOB = /(?<![&<>|])&(?![&>])/;
+
+/** The command string or script file, without comments. Empty if it cannot be read. */
+export function readScript(pid: number): string {
+  return readSource(pid).replace(/(?:^|\s)#.*$/gm, '');
+}
+
+/** Accepts the signal's name anywhere, because traps are often set in a loop or a function. */
+export function mayTrap(script: string, name: NodeJS.Signals): boolean {
+  return new RegExp(`\\b(?:SIG|TRAP)?${name.slice(3)}\\b`, 'i').test(script) || listActions(script, name).length > 0;
+}
+
+/** For a script that traps the signal: whether it runs its server in the background, so that the trap can control it. */
+export function managesSignal(script: string, name: NodeJS.Signals): boolean {
+  const actions = listActions(script, name);
+  // The trap is set in a way or a file that we cannot read.
+  if (actions.length === 0) return true;
+  return BACKGROUND_JOB.test(script) && !actions.every((action) => INERT_ACTION.test(action));
+}
+
+function listActions(script: string, name: NodeJS.Signals): string[] {
+  const spellings = [name, name.slice(3), String(constants.signals[name])];
+  return [...script.matchAll(TRAP)].flatMap(([, action, signals]) =>
+    signals!.split(/\s+/).some((signal) => spellings.includes(signal.toUpperCase())) ? action! : [],
+  );
+}
+
+function readSource(pid: number): string {
+  const args = readArguments(pid).slice(1);
+  if (args.some((arg) => /^-[a-z]*c[a-z]*$/.test(arg))) return args.join('\n');
+  // Shells keep their script open: bash as descriptor 255, and the others as 10 or 11.
+  const open = [255, 10, 11].map((descriptor) => `/proc/${pid}/fd/${descriptor}`);
+  const named = args.filter((arg) => !/^[-+]/.test(arg)).map((arg) => resolve(`/proc/${pid}/cwd`, arg));
+  for (const path of [...open, ...named]) {
+    const text = readRegularFile(path);
+    if (text !== '') return text;
+  }
+  return '';
+}
+
+function readRegularFile(path: string): string {
+  try {
+    if (!statSync(path).isFile()) return '';
+    const descriptor = openSync(path, 'r');
+    try {
+      const buffer = Buffer.alloc(SCRIPT_BYTES_MAX);
+      return buffer.toString('utf8', 0, readSync(descriptor, buffer));
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch {
+    return '';
+  }
+}
