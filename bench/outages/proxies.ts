@@ -1,4 +1,4 @@
-/** nginx and HAProxy, with the timeouts and retries of docs/load-balancing.md. */
+/** nginx and HAProxy, with the timeouts, retries and checks of docs/load-balancing.md. */
 import { existsSync, readFileSync } from 'node:fs';
 import { SITE_DIRECTORY } from './host.ts';
 
@@ -68,7 +68,7 @@ const haproxy: ReverseProxy = {
 defaults
   mode http
   option redispatch 1
-  timeout connect 2s
+  timeout connect 500ms
   timeout client 30s
   timeout server 30s
 frontend http
@@ -76,6 +76,7 @@ frontend http
   default_backend web
 backend web
   balance roundrobin
+  default-server observe layer4 error-limit 10 on-error mark-down fastinter 500ms downinter 500ms
 ${serverLines}`,
 };
 

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 export const REQUESTS_PER_SECOND = 50;
 export const DEADLINE_MS = 5_000;
 /** The shorter of the proxies' connect timeouts, so a request that waited for a lost host counts as slow. */
-export const SLOW_MS = 1_000;
+export const SLOW_MS = 500;
 
 export interface Outcome {
   /** Both times are from `performance.now()`. */
