@@ -39,6 +39,8 @@ const others = {
   kubectl: 'micromamba create -p DIR -c conda-forge kubernetes-client, and add DIR/bin to PATH',
   coredns: 'micromamba create -p DIR -c conda-forge coredns, and add DIR/bin to PATH',
   tofu: 'micromamba create -p DIR -c conda-forge opentofu, and add DIR/bin to PATH',
+  'nginx-resolve':
+    'micromamba create -p DIR -c conda-forge "nginx>=1.27.3", and link DIR/sbin/nginx into PATH as nginx-resolve',
   'consul-template': 'go install github.com/hashicorp/consul-template@latest, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',
 } as const;
