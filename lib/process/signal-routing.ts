@@ -20,7 +20,8 @@ export interface Routing {
   /**
    * What scripts can expect, which differs because `roster exec` used to signal the group, and `exec_cmd` the command.
    *
-   * - `interrupt`: a trap runs at once, because the signal also ends the command that the shell is waiting for.
+   * - `interrupt`: a trap runs at once, because the signal also ends the command that the shell is waiting for. Jobs in
+   *   nested groups (`set -m`) are left to the trap.
    * - `delegate`: a trap that controls a background job is the only recipient, so it can translate or withhold the signal.
    */
   readonly traps: 'interrupt' | 'delegate';
@@ -43,6 +44,7 @@ export function routeSignal(
   name: NodeJS.Signals,
   { traps }: Routing,
 ): Route {
+  const ownGroup = table.find(({ pid }) => pid === command)?.group;
   /** Lists parents before their children, so that a trap is pending by the time the foreground command ends. */
   const findCandidates = (pid: number): Candidate[] => {
     const role = readRole(pid);
@@ -50,8 +52,10 @@ export function routeSignal(
     const self = { pid, role, disposition };
     const isWrapper = role === 'shell' || role === 'launcher';
     if (!isWrapper && disposition !== 'ignored') return [self];
-    if (traps === 'delegate' && isTrap(self) && managesSignal(readScript(pid), name)) return [self];
-    const below = table.filter(({ parent }) => parent === pid).flatMap((child) => findCandidates(child.pid));
+    const isManaged = isTrap(self) && managesSignal(readScript(pid), name);
+    const below = table
+      .filter(({ parent, group }) => parent === pid && !(isManaged && (traps === 'delegate' || group !== ownGroup)))
+      .flatMap((child) => findCandidates(child.pid));
     // A server that ignores the signal must not lose its workers to it.
     return [self, ...(isWrapper ? below : below.filter(isHandler))];
   };

@@ -112,6 +112,14 @@ it.for([
   expect(log.events).toEqual(['start', event]);
 });
 
+it('leaves a job in a nested group to the trap', async () => {
+  const { program, log } = await start(['bash'], "set -m; SERVER & trap 'kill -USR2 $!' HUP; while :; do wait; done");
+  await log.waitFor('start');
+  program.signal('SIGHUP', 'program');
+  await log.waitFor('SIGUSR2');
+  expect(log.events).toEqual(['start', 'SIGUSR2']);
+});
+
 it('ends the whole command if nothing handles the signal', async () => {
   const { program, readNotes } = await start(['sh'], 'note started; while :; do sleep 300; done');
   await expect.poll(readNotes).toEqual(['started']);
