@@ -148,6 +148,11 @@ export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionError
    * pending while a source or the store is unavailable.
    */
   readonly ready: Promise<void>;
+  /**
+   * Resolves when the saved registrations have been restored, and the other sources have reported or have had
+   * `gatherMs` to do so. Does not depend on the store.
+   */
+  readonly loaded: Promise<void>;
   /** Returns the services that should be registered now, by `<name>/<id>`. */
   services(): ReadonlyMap<string, Service>;
   /** Like {@link services}, without those that the store denies. */
@@ -264,7 +269,8 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
   // The keys of a previous run must be taken over before they expire.
   const gatherMs = Math.min(options.gatherMs ?? AGENT_DEFAULTS.gatherMs, (ttlSeconds * 1_000) / 3);
   const gathering = new AbortController();
-  void Promise.race([gathered.ready, sleep(gatherMs, gathering.signal)]).then(() => {
+  const gatherTimeout = sleep(gatherMs, gathering.signal);
+  void Promise.race([gathered.ready, gatherTimeout]).then(() => {
     gathering.abort();
     writer.start();
     parts.reporter?.begin();
@@ -273,6 +279,9 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
     ready: gathered.ready.then(() => {
       known = true;
       return writer.written();
+    }),
+    loaded: Promise.race([gathered.reported, gatherTimeout]).then(async () => {
+      await Promise.all([options.api?.registrations.idle(), options.api?.hostChecks.registrations.idle()]);
     }),
     services: () => state.services(),
     permittedServices,
@@ -320,6 +329,8 @@ function countByName(services: Iterable<Service>): Record<string, number> {
 export interface Gathered {
   readonly state: DesiredState;
   readonly heartbeats: Heartbeats;
+  /** Resolves when every source has reported. */
+  readonly reported: Promise<unknown>;
   /** Resolves when every source has reported and every check has had enough probes to pass. */
   readonly ready: Promise<void>;
   /** Reads all definition files again. */
@@ -375,7 +386,7 @@ export function gatherServices(
     log,
     ownAddress: () => ownAddress(options),
   };
-  const reported = sources.map(
+  const reports = sources.map(
     (source) =>
       new Promise<void>((resolve) => {
         const set: Sink['set'] = (group, services, complete) => {
@@ -387,11 +398,13 @@ export function gatherServices(
   );
   // Removes what an earlier process with a directory of files has saved.
   if (options.files === undefined) void options.api?.files.apply(new Map());
+  const reported = Promise.all(reports);
   return {
     state,
     heartbeats,
+    reported,
     // Until its checks have a result, a running service looks unwanted, and its key of a previous run would be removed.
-    ready: Promise.all(reported).then(() => {
+    ready: reported.then(() => {
       memory?.dropUnclaimed();
       return monitor.decided();
     }),

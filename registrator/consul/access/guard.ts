@@ -23,6 +23,8 @@ const HEARTBEAT_GRANT_MS = 30_000;
 const OPEN = ['/health', '/ready', '/metrics', '/v1/status/*'];
 /** These routes check the keys that they access. */
 const SELF_CHECKED = ['/v1/kv/*', '/v1/session/*', '/v1/txn'];
+/** These routes, and their rules, look up the agent's own services and checks. */
+const LOCAL = ['/services/*', '/v1/agent/*'];
 
 export interface GuardParts {
   readonly agent: RunningAgent;
@@ -40,6 +42,13 @@ type Rule = readonly [methods: string[], paths: string[], needs: Needs, maxAgeMs
 /** Returns middleware to mount before the routes. */
 export function guardRoutes(parts: GuardParts): Hono {
   const app = new Hono();
+  for (const path of LOCAL) {
+    // Clients take 404 as final, and a service that is not loaded yet would need no permission.
+    app.use(path, async (_context, next) => {
+      await parts.agent.loaded;
+      await next();
+    });
+  }
   const decided = new WeakSet<Context>();
   for (const path of [...OPEN, ...SELF_CHECKED]) {
     app.use(path, (context, next) => {
