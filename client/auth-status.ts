@@ -1,15 +1,15 @@
 /** Whether a store checks who its callers are. */
-import { GrpcStatus, RosterError } from '../core/errors.ts';
+import { GrpcStatus, isPermanent, RosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
 import type { CallOptions } from './api.ts';
 import type { Client } from './client.ts';
 
-/** Works with every release of etcd, and without any permission. Rejects if no server answers. */
+/** Works with every release of etcd, and without any permission. Rejects if the store is unreachable or overloaded. */
 export async function isAuthEnabled(client: Client, options?: CallOptions): Promise<boolean> {
   try {
     return (await client.call(rpcs.authStatus, {}, options)).enabled;
   } catch (error) {
-    if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+    if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
     // etcd tells only administrators, but it refuses nobody while authentication is off.
     if (error.status !== GrpcStatus.UNIMPLEMENTED) return true;
   }
@@ -17,7 +17,7 @@ export async function isAuthEnabled(client: Client, options?: CallOptions): Prom
   return client.call(rpcs.authenticate, { name: '', password: '' }, options).then(
     () => true,
     (error: unknown) => {
-      if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
+      if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
       return error.code !== 'AuthNotEnabled';
     },
   );

@@ -1,8 +1,9 @@
 /** A caller that has presented a token, and what the store permits it. */
 import type { CallOptions, DelegatedCall } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
+import { ignoreDenial } from '../../../client/denial.ts';
 import { absent, del, get, present } from '../../../client/txn.ts';
-import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { isPermanent, RosterError } from '../../../core/errors.ts';
 import type { RequestOp } from '../../../core/wire/messages.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { packed, type Span, toTarget } from '../kv/requests.ts';
@@ -16,6 +17,8 @@ export class Caller {
   /** The same for all passwords and JWTs of one user. Unverified until the store has accepted a request. */
   readonly id: string;
   readonly #client: Client;
+  /** Why the store last rejected the token; undefined once it has accepted it. */
+  #rejection: Refusal | undefined;
 
   /** `client` has the caller's credentials. */
   constructor(id: string, client: Client) {
@@ -44,13 +47,14 @@ export class Caller {
     if (success === undefined) throw new Refusal(413, 'Transaction contains too many operations for the store');
     const compare = accesses.slice(0, 1).flatMap(({ span: { key } }) => [absent(key), present(key)]);
     try {
-      await this.#client.txn({ compare, success }, options);
-      return true;
+      const response = await this.#client.txn({ compare, success }, options).catch(ignoreDenial);
+      this.#rejection = undefined;
+      return response !== undefined;
     } catch (error) {
-      // Includes "too many requests", which is also the response to repeated wrong passwords.
       if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
-      if (error.status === GrpcStatus.PERMISSION_DENIED) return false;
-      throw new Refusal(403, `ACL not found: ${error.message}`);
+      // "Too many requests" says nothing about the token, but is also the response to repeated wrong passwords.
+      if (isPermanent(error)) this.#rejection = new Refusal(403, `ACL not found: ${error.message}`);
+      throw this.#rejection ?? error;
     }
   }
 

@@ -7,7 +7,7 @@ import { isAuthEnabled } from '../../../client/auth-status.ts';
 import type { Client } from '../../../client/client.ts';
 import type { Credentials } from '../../../client/login.ts';
 import { untilAnswered } from '../../../client/until-answered.ts';
-import { RosterError } from '../../../core/errors.ts';
+import { isTransient, RosterError } from '../../../core/errors.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { type Access, Caller } from './caller.ts';
 import { credentialsOf, identityOf, tokenOf } from './token.ts';
@@ -76,8 +76,8 @@ export class Callers {
 
   /**
    * Like {@link check}, for requests that the agent serves from memory and that must work during an outage. While the
-   * store is unreachable, its last decision stands, as with Consul's down policy `extend-cache`. A grant younger than
-   * `maxAgeMs` is reused without asking.
+   * store is unreachable or overloaded, its last decision stands, as with Consul's down policy `extend-cache`. A grant
+   * younger than `maxAgeMs` is reused without asking.
    */
   async checkLocal(
     context: Context,
@@ -100,7 +100,7 @@ export class Callers {
     try {
       await caller.check(accesses, grantedMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
     } catch (error) {
-      if (grantedMs !== undefined && error instanceof RosterError && error.kind === 'unreachable') return;
+      if (grantedMs !== undefined && error instanceof RosterError && isTransient(error)) return;
       if (error instanceof Refusal) grants.delete(name);
       throw error;
     }
