@@ -8,22 +8,17 @@ import { shell } from '../../core/util/shell-words.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { checkRendered } from '../../model/fleet/rendered.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
-import {
-  PUBLISHED_PREFIX,
-  type PublishedTemplate,
-  publishingNode,
-  readPublished,
-} from '../../model/renderer-report.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readRecords } from '../keys/read-records.ts';
 import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
-import { buildView, readSources, type View } from '../services/read-fleet.ts';
+import { readFleet, type View, warnOfHiddenFiles, wasRead } from '../services/read-fleet.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
 import { listNames, quote } from '../services/wording.ts';
-import { NODES_DENIED, readNodes } from './fleet-trouble.ts';
+import { readNodes } from './fleet-trouble.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {
@@ -53,37 +48,33 @@ async function failing(context: Context, service: string | undefined): Promise<v
   if (service?.includes('/') || service === '') {
     throw new CommandError('failing expects a single service name, without slashes', Exit.BAD_ARGUMENTS);
   }
-  const prefix = `${FAILURES_PREFIX}${service === undefined ? '' : `${service}/`}`;
-  const instances = await readRecords(context, prefix, instance);
-  const { view, isComplete } = await readView(context, service);
-  const files =
-    service === undefined
-      ? (await readRecords(context, PUBLISHED_PREFIX, file)).flat()
-      : findFailedFiles(view, service);
+  const view = await readFleet(context, {
+    services: service === undefined ? undefined : [service],
+    required: ['failures'],
+    optional: ['instances', ...STATUS_SOURCES.filter((source) => source !== 'failures')],
+  });
+  warnOfHiddenFiles(context, view);
+  const instances: Trouble[] = [];
+  for (const prefix of view.prefixes.filter((each) => each.startsWith(FAILURES_PREFIX))) {
+    for (const trouble of await readRecords(context, prefix, instance)) instances.push(trouble);
+  }
+  // Without permission for a layout, a service in it would look empty.
+  const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
   const nodes = await findNodeTroubles(context, service);
   const troubles = [
     ...instances,
-    ...(isComplete ? view.services : []).flatMap((each) => findOutages(each, nodes)),
-    ...files,
+    ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
+    ...findFailedFiles(view, service),
     ...nodes,
   ];
   // Not an error, because an older agent with another prefix or layout leaves no trace of a healthy service.
-  if (service !== undefined && isComplete && troubles.length === 0 && !isKnown(view, service)) {
+  if (service !== undefined && isComplete(service) && troubles.length === 0 && !isKnown(view, service)) {
     context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
   }
   if (format === 'json') context.print(JSON.stringify(troubles));
   else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
   if (troubles.length > 0) throw new CommandError('');
   if (format === 'simple') context.print(`No failing ${service === undefined ? 'services' : 'instances'} reported.`);
-}
-
-/** Without permission for the layouts, the view is incomplete and every service would look empty. */
-async function readView(context: Context, service: string | undefined): Promise<{ view: View; isComplete: boolean }> {
-  const services = service === undefined ? undefined : [service];
-  const scope = { services, required: [], optional: ['instances', ...STATUS_SOURCES] } as const;
-  const { records, denied } = await readSources(context, scope);
-  const isComplete = !denied.some((prefix) => DEFAULT_ROOTS.some((root) => prefix.startsWith(root)));
-  return { view: buildView(records, scope), isComplete };
 }
 
 const isKnown = ({ services, nodes }: View, name: string): boolean =>
@@ -106,9 +97,11 @@ function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: r
   ];
 }
 
-function findFailedFiles({ records }: View, service: string): Trouble[] {
+function findFailedFiles({ records }: View, service: string | undefined): Trouble[] {
+  const isInScope = (record: PublishedTemplate): boolean =>
+    service === undefined || checkRendered(record, service, []).state !== 'unused';
   return records.flatMap((part) =>
-    part.kind === 'file' && part.record !== undefined && checkRendered(part.record, service, []).state !== 'unused'
+    part.kind === 'file' && part.record !== undefined && isInScope(part.record)
       ? describeFailedFile(part.node, part.record)
       : [],
   );
@@ -123,11 +116,6 @@ function instance(key: string, text: string): Trouble | undefined {
   const host = agent || record.host;
   const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
   return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
-}
-
-function file(key: string, text: string): Trouble[] | undefined {
-  const record = readPublished(text);
-  return record && describeFailedFile(publishingNode(key), record);
 }
 
 /** Empty if the file is not failing. */
@@ -147,10 +135,7 @@ function linesOf({ kind, name, id, host, address, since, reasons }: Trouble): st
 /** With `service`, only the nodes that had it and its holds. */
 async function findNodeTroubles(context: Context, service: string | undefined): Promise<Trouble[]> {
   const nodes = await readNodes(context);
-  if (nodes === undefined) {
-    context.warn(`Warning: ${NODES_DENIED}`);
-    return [];
-  }
+  if (nodes === undefined) return [];
   const unreachable = nodes.filter(({ processes }) =>
     processes.some(
       ({ state, services }) => state === 'unreachable' && (service === undefined || Object.hasOwn(services, service)),

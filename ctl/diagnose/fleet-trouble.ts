@@ -8,7 +8,7 @@ import { readSources } from '../services/read-fleet.ts';
 import { listNames } from '../services/wording.ts';
 import type { Note } from './before-upgrade.ts';
 
-export const NODES_DENIED = `cannot check nodes without read permission on ${NODES_PREFIX}`;
+const NODES_DENIED = `cannot check nodes without read permission on ${NODES_PREFIX}`;
 
 /** Returns undefined if the permission is missing. */
 export async function readNodes(context: Context): Promise<readonly NodeStatus[] | undefined> {

@@ -19,8 +19,8 @@ import { refuseMistypedRelease } from './mistyped.ts';
 
 export const openStore = ({ client, call }: Context): Store => new ClientStore(client, call);
 
-export const openReader = (context: Context): ReleaseReader =>
-  new ReleaseReader(openStore(context), (key) => warnOfInvalidRecord(context, key));
+export const openReader = (context: Context, store: Store = openStore(context)): ReleaseReader =>
+  new ReleaseReader(store, (key) => warnOfInvalidRecord(context, key));
 
 export interface Place {
   /** With a trailing slash. */

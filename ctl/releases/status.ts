@@ -3,10 +3,13 @@ import type { Command } from 'commander';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { findDrift } from '../../model/releases/plan.ts';
+import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import { isInSync, type Subscriber } from '../../model/releases/subscribers.ts';
 import { readIfPermitted } from '../../model/store.ts';
+import { warnOfScope } from '../access/own-permissions.ts';
+import { ReadableStore } from '../access/readable-store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { printable } from '../output/columns.ts';
@@ -14,7 +17,7 @@ import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
 import { shownKey } from '../state/change-text.ts';
 import { refuseMistyped } from './mistyped.ts';
-import { loadConfiguration, openReader, openStore, parsePlace } from './releases.ts';
+import { loadConfiguration, openReader, parsePlace } from './releases.ts';
 
 /** Exit code if a program does not run what it should. */
 const DIFFERS = 2;
@@ -34,8 +37,10 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   const [name] = args;
   const isOverview = name === undefined;
   if (!isOverview) await refuseMistyped(context, name);
-  const reader = openReader(context);
+  const store = new ReadableStore(context);
+  const reader = openReader(context, store);
   const prefixes = isOverview ? await reader.listConfigurations() : [parsePlace(name).prefix];
+  if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnOfScope(context, 'configurations');
   const rows: object[] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   for (const prefix of prefixes) {
@@ -43,7 +48,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
     if (configuration === undefined || configuration.isDamaged) context.exitCode = DIFFERS;
     if (configuration === undefined) continue;
     if (configuration.kind === 'unreleased')
-      throw explainUnreleased(prefix, (await readIfPermitted(openStore(context), reader.listConfigurations())) ?? []);
+      throw explainUnreleased(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
     findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = findSubscribers(configuration);
     if (!subscribers.every(isInSync)) context.exitCode = DIFFERS;

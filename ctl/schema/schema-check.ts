@@ -2,23 +2,14 @@
 import { createContext, Script } from 'node:vm';
 import { isDenial } from '../../client/denial.ts';
 import type { KeyValue } from '../../client/index.ts';
-import { prefixRange } from '../../client/key.ts';
 import { ClientStore } from '../../client/model-store.ts';
-import { readPages } from '../../client/pages.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../lib/formats/schema/refusal.ts';
 import { Schema, SchemaError } from '../../lib/formats/schema/schema.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import type { Values } from '../../model/releases/values.ts';
 import { findReleaseMisfit, LAYERS_KEYWORD, listSchemaPrefixes } from '../../model/schemas/release-check.ts';
-import {
-  formatSchemaKey,
-  groupBySchema,
-  KEY_SYNTAX,
-  readSchemaKey,
-  SCHEMAS_PREFIX,
-  sliceSchemaName,
-} from '../../model/schemas/schema.ts';
+import { formatSchemaKey, groupBySchema, KEY_SYNTAX, sliceSchemaName } from '../../model/schemas/schema.ts';
 import { CommandError, type Context } from '../context.ts';
 import { schemaHint } from '../hints.ts';
 import { printable } from '../output/columns.ts';
@@ -30,18 +21,6 @@ import { plural } from '../state/plan.ts';
 const NAMED_MAX = 20;
 
 export type Pair = Pick<KeyValue, 'key' | 'value'>;
-
-/** The prefixes that have a schema. */
-export async function schemaPrefixes({ client, call }: Context): Promise<Set<ByteString>> {
-  const prefixes = new Set<ByteString>();
-  for await (const { kvs } of readPages(client, prefixRange(fromByteString(SCHEMAS_PREFIX)), {
-    ...call,
-    keysOnly: true,
-  })) {
-    for (const prefix of kvs.flatMap(({ key }) => readSchemaKey(key) ?? [])) prefixes.add(prefix);
-  }
-  return prefixes;
-}
 
 /** The stored schema of exactly this prefix. */
 export async function storedSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {

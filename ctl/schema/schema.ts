@@ -8,8 +8,18 @@ import { type ByteString, bytesEqual, fromByteString } from '../../core/util/byt
 import type { Schema } from '../../lib/formats/schema/schema.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { listSchemaPrefixes } from '../../model/schemas/release-check.ts';
-import { findSchemaPrefix, formatSchemaKey, stripProfile, validateSchemaPrefix } from '../../model/schemas/schema.ts';
+import {
+  findSchemaPrefix,
+  formatSchemaKey,
+  readSchemaKey,
+  SCHEMAS_PREFIX,
+  stripProfile,
+  validateSchemaPrefix,
+} from '../../model/schemas/schema.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
+import { listEntries } from '../../model/store.ts';
+import { warnOfScope } from '../access/own-permissions.ts';
+import { ReadableStore } from '../access/readable-store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';
@@ -18,7 +28,7 @@ import { ProgressBar } from '../output/progress-bar.ts';
 import { keyJson } from '../output/text.ts';
 import { shownKey } from '../state/change-text.ts';
 import { DIFFERS, plural } from '../state/plan.ts';
-import { Misfits, schemaPrefixes, storedSchema } from './schema-check.ts';
+import { Misfits, storedSchema } from './schema-check.ts';
 import { readSchemaFile } from './schema-file.ts';
 
 /** Where the registrator writes by default, in each layout that has a default. */
@@ -75,7 +85,10 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
 }
 
 async function list(context: Context): Promise<void> {
-  const prefixes = await schemaPrefixes(context);
+  const store = new ReadableStore(context);
+  const entries = await listEntries(store, SCHEMAS_PREFIX, { keysOnly: true });
+  const prefixes = new Set(entries.flatMap(({ key }) => readSchemaKey(key) ?? []));
+  if (store.narrowed.size > 0) warnOfScope(context, 'schemas');
   if (context.globals.format === 'json') return context.print(JSON.stringify([...prefixes].map(toJsonKey)));
   if (prefixes.size === 0) context.warn('no schemas found');
   for (const prefix of prefixes) context.print(shownKey(prefix));

@@ -2,10 +2,11 @@
 import { shell } from '../../core/util/shell-words.ts';
 import { type InstanceStatus, STATE_LABELS } from '../../model/fleet/instance-status.ts';
 import { summarizeService } from '../../model/fleet/service-status.ts';
+import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import type { Context } from '../context.ts';
 import { printText } from '../output/columns.ts';
 import { addHistory } from './history.ts';
-import { findService, type PrefixFlags, readFleet } from './read-fleet.ts';
+import { findService, type PrefixFlags, readFleet, warnOfHiddenFiles, wasRead } from './read-fleet.ts';
 import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
 import { findInstance } from './select.ts';
 import { describeLost, describeMissing, instanceJson, serviceJson, serviceScope } from './show.ts';
@@ -27,6 +28,7 @@ export async function explainService(
     reasons: listReasons(instance, unreachable),
   }));
   const files = listRenderedFiles(view, name);
+  warnOfHiddenFiles(context, view);
   if (json) {
     const instances = explained.map(({ instance, reasons }) => ({ ...instanceJson(instance), reasons }));
     context.print(JSON.stringify({ ...serviceJson(service), instances, files }));
@@ -43,7 +45,7 @@ export async function explainService(
     ...service.lost.map(describeLost),
     ...(service.total === 0 ? [describeMissing(service)] : []),
     '',
-    ...(files.length === 0
+    ...(files.length === 0 && wasRead(view, PUBLISHED_PREFIX)
       ? ['No renderer reports this service. Renderers report with --publish.']
       : files.map(describeFile)),
   ];

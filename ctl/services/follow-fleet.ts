@@ -64,10 +64,8 @@ export async function* followFleet(
       await sleep(SETTLE_MS, until);
       changed = new AbortController();
       if (until.aborted || copies.size < prefixes.length) continue;
-      yield buildView(
-        [...copies.values()].flatMap((copy) => [...copy.values()]),
-        scope,
-      );
+      const records = [...copies.values()].flatMap((copy) => [...copy.values()]);
+      yield buildView({ records, prefixes }, scope);
     }
   } finally {
     stop.abort();

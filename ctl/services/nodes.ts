@@ -93,6 +93,7 @@ function findNode({ nodes }: View, name: string): NodeStatus {
 async function readInstances(context: Context, name: string, { prefix }: PrefixFlags) {
   const view = await readFleet(context, {
     prefix,
+    needsAllServices: true,
     required: ['instances', 'overrides'],
     optional: ['failures', 'markers', 'nodes'],
   });

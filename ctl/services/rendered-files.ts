@@ -5,9 +5,9 @@ import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { checkRendered, listUnusable } from '../../model/fleet/rendered.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { isReloadConfirmed } from '../../model/renderer-report.ts';
+import { isReloadConfirmed, publishedKey } from '../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
-import type { View } from './read-fleet.ts';
+import { type View, wasRead } from './read-fleet.ts';
 import type { Verdict } from './wait-until.ts';
 import { listNames } from './wording.ts';
 
@@ -54,12 +54,13 @@ export function listRenderedFiles(view: View, service: string, removedIds?: read
   });
   const using = new Set(files.map(({ node }) => node));
   const renderers = view.nodes.flatMap((node) =>
-    checkRenderers(node, service, using.has(node.name), reporting.has(node.name)),
+    checkRenderers(view, node, service, using.has(node.name), reporting.has(node.name)),
   );
   return [...renderers, ...files];
 }
 
 function checkRenderers(
+  view: View,
   { name: node, processes }: NodeStatus,
   service: string,
   hasFile: boolean,
@@ -73,6 +74,10 @@ function checkRenderers(
         state: 'unconfirmed',
         reason: shell`unreachable; if it is gone for good, run: rosterctl node forget ${[node]}`,
       };
+    }
+    const reports = publishedKey(node, '');
+    if (!wasRead(view, reports)) {
+      return { node, state: 'unconfirmed', reason: `unknown without read permission on ${reports}` };
     }
     if (!hasFile && hasReports && !uses.includes(service)) return [];
     if (stale[0] !== undefined) return { node, state: 'unconfirmed', reason: `stale (${stale[0].cause})` };

@@ -9,7 +9,7 @@ import {
 import type { Context } from '../context.ts';
 import { type Column, printColumns, printText } from '../output/columns.ts';
 import { addHistory } from './history.ts';
-import { findService, type PrefixFlags, readFleet, type Scope } from './read-fleet.ts';
+import { findService, type PrefixFlags, readFleet, rootsOf, type Scope, wasRead } from './read-fleet.ts';
 import { checkNames, count, formatAge, isJson, listNames, quote } from './wording.ts';
 
 export interface ShowFlags extends PrefixFlags {
@@ -60,9 +60,13 @@ export async function listServices(context: Context, { prefix, tag }: ShowFlags)
     .map((service) => filterByTag(service, tag))
     .filter(({ total }) => tag === undefined || total > 0);
   if (json) context.print(JSON.stringify(services.map(serviceJson)));
-  else if (services.length === 0)
-    context.print(tag === undefined ? 'No services are registered.' : `No instances have the tag ${quote(tag)}.`);
-  else printColumns(context, SERVICE_COLUMNS, services);
+  else if (services.length > 0) printColumns(context, SERVICE_COLUMNS, services);
+  else {
+    const kind = rootsOf({ prefix }).some((root) => wasRead(view, root)) ? '' : 'readable ';
+    context.print(
+      tag === undefined ? `No ${kind}services are registered.` : `No ${kind}instances have the tag ${quote(tag)}.`,
+    );
+  }
 }
 
 export async function getService(context: Context, name: string, flags: ShowFlags): Promise<void> {

@@ -1,6 +1,7 @@
 /** The token of a request: `NAME:PASSWORD` of a store user, or a token that the store has issued. */
 import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
+import { readJwtUser } from '../../../client/jwt.ts';
 import type { Credentials } from '../../../client/login.ts';
 import { Refusal } from '../../api/refusal.ts';
 
@@ -25,17 +26,6 @@ export function credentialsOf(token: string): Credentials {
 
 /** Identifies the holder of a token that the store has accepted, without revealing the token. */
 export function identityOf(token: string): string {
-  const user = credentialsOf(token).user ?? jwtUser(token);
+  const user = credentialsOf(token).user ?? readJwtUser(token);
   return user === undefined ? `token:${createHash('sha256').update(token).digest('hex')}` : `user:${user}`;
-}
-
-function jwtUser(token: string): string | undefined {
-  const [, claims = '', signature] = token.split('.');
-  if (signature === undefined) return undefined;
-  try {
-    const { username } = JSON.parse(Buffer.from(claims, 'base64url').toString('utf8')) as { username?: unknown };
-    return typeof username === 'string' ? username : undefined;
-  } catch {
-    return undefined;
-  }
 }
