@@ -24,6 +24,8 @@ export interface Past {
   readonly registered: readonly Change[];
   /** A record begins when an instance fails, and ends when it passes or its agent stops. */
   readonly failures: readonly FailureChange[];
+  /** From this time on, `registered` and `failures` have every change. */
+  readonly completeSince: number;
   readonly decided: readonly Decided[];
   /** The last change of each key that the service reads. */
   readonly reads: readonly Change[];
@@ -31,7 +33,8 @@ export interface Past {
   readonly readsMore: boolean;
 }
 
-const NOTHING: Past = { registered: [], failures: [], decided: [], reads: [], readsMore: false };
+const NEVER = Number.POSITIVE_INFINITY;
+const NOTHING: Past = { registered: [], failures: [], completeSince: NEVER, decided: [], reads: [], readsMore: false };
 /** Changes of one kind that are read. */
 const LIMIT = 200;
 /** Decisions whose values are read, and entries of `reads` that are followed. */
@@ -76,20 +79,24 @@ async function readPast(name: string, keys: readonly string[]): Promise<Past> {
   return {
     registered: newestFirst(registered),
     failures: await markRecoveries(name, failures.changes, newestFirst(registered)),
+    completeSince: Math.max(...[...registered, failures].map((page) => page.completeSince)),
     decided: decided.filter((each) => each !== undefined),
     reads: [...last.values()].filter(({ type }) => type === 'put'),
     readsMore: reads.some(({ next }) => next !== '') || keys.length > PREFIXES_MAX,
   };
 }
 
-type Page = Awaited<ReturnType<typeof readChanges>>;
+type Page = Awaited<ReturnType<typeof readChanges>> & Pick<Past, 'completeSince'>;
 
 const newestFirst = (pages: readonly Page[]): Change[] =>
   pages.flatMap(({ changes }) => changes).sort((a, b) => b.revision - a.revision);
 
 /** Nothing where this user may not read, and where the store keeps no history. */
 async function changesOf(prefix: Bytes, isKey = false): Promise<Page> {
-  return readChanges(prefix, { limit: LIMIT }, isKey).catch(() => ({ changes: [], next: '' }));
+  return readChanges(prefix, { limit: LIMIT }, isKey).then(
+    (page) => ({ ...page, completeSince: page.next === '' ? 0 : (page.changes.at(-1)?.time ?? NEVER) }),
+    () => ({ changes: [], next: '', completeSince: NEVER }),
+  );
 }
 
 async function decidedBy(change: Change): Promise<Decided | undefined> {

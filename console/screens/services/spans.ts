@@ -1,5 +1,6 @@
 /** How an instance did in the last minutes, as spans of time to draw. */
 import type { Instance } from '../../fleet/services.ts';
+import type { Bytes } from '../../store/bytes.ts';
 import type { Past } from './past.ts';
 import { idOf } from './recoveries.ts';
 
@@ -22,19 +23,48 @@ export function courseOf({ id, state, since }: Instance, past: Past, from: numbe
   const decision = past.decided.find((each) => each.id === id && each.before.state !== each.after.state);
   const out = state === 'draining' || state === 'maintenance' ? decision?.change.time : undefined;
   const began = beginningOf(id, past);
-  const start = Math.max(from, Math.min(began ?? from, ...failed.map((span) => span.from)));
+  const gaps = gapsOf(id, past);
+  const start = Math.max(from, past.completeSince, Math.min(began ?? from, ...failed.map((span) => span.from)));
   // Without a change that led to its state, nothing shows that the instance was healthy before.
   const isExplained = state === 'up' || out !== undefined || (state === 'failing' && failed.length > 0);
   const spans: Span[] = [
-    { kind: isExplained ? 'ok' : 'off', from: start, to: out ?? now },
+    ...interrupt({ kind: isExplained ? 'ok' : 'off', from: start, to: out ?? now }, gaps),
     ...failed.map((span): Span => ({ ...span, from: Math.max(from, span.from) })),
     ...(out === undefined ? [] : [{ kind: 'off' as const, from: Math.max(from, out), to: now }]),
   ];
   const passedAt = failed[0] === undefined || state !== 'up' ? undefined : failed[0].to;
   const decidedAt = state === 'up' && decision?.after.state === undefined ? decision?.change.time : undefined;
-  const turns = [passedAt, decidedAt, state === 'up' ? began : undefined].filter((time) => time !== undefined);
+  const turns = [passedAt, decidedAt, ...(state === 'up' ? [began, ...gaps.map(({ to }) => to)] : [])]
+    .filter((time) => time !== undefined)
+    .filter((time) => time >= past.completeSince);
   const found = state === 'failing' ? since : (out ?? (turns.length === 0 ? undefined : Math.max(...turns)));
   return { spans: spans.filter((span) => span.to > from && span.to > span.from), since: found };
+}
+
+/** When a key was missing, for example after an expiry, in the order of their beginning. Gaps can overlap. */
+function gapsOf(id: string, { registered }: Past): Span[] {
+  const gaps: Span[] = [];
+  const returnedAt = new Map<Bytes, number>();
+  for (const { key, type, time } of registered) {
+    if (idOf(key) !== id || time === undefined) continue;
+    const to = returnedAt.get(key);
+    if (type === 'put') returnedAt.set(key, time);
+    else if (to !== undefined) gaps.unshift({ kind: 'off', from: time, to });
+  }
+  return gaps;
+}
+
+/** Replaces the parts of `span` that lie in a gap. */
+function interrupt(span: Span, gaps: readonly Span[]): Span[] {
+  const parts: Span[] = [];
+  let at = span.from;
+  for (const gap of gaps) {
+    const [from, to] = [Math.max(at, gap.from), Math.min(span.to, gap.to)];
+    if (from >= to) continue;
+    parts.push({ ...span, from: at, to: from }, { ...gap, from, to });
+    at = to;
+  }
+  return [...parts, { ...span, from: at }];
 }
 
 /** When it failed, the latest time first. */

@@ -1,0 +1,39 @@
+/** The timeline of a healthy instance, from the history of its keys. */
+import { expect, it } from 'vitest';
+
+/** A module for a browser, whose types the tests do not have. */
+const screen = (name: string) => import(`../../console/screens/services/${name}.ts`);
+const { courseOf } = await screen('spans');
+
+const [ADDRESS, JSON_KEY] = ['/services/web/a', '/catalog/web/a'];
+const create = (key: string, time: number) => ({ key, type: 'put', created: true, time });
+const update = (key: string, time: number) => ({ key, type: 'put', created: false, time });
+const remove = (key: string, time: number) => ({ key, type: 'delete', created: false, time });
+
+/** `changes` begin with the oldest. The timeline shows the times from 100 to 200. */
+function describeCourse(changes: readonly object[], completeSince = 0): [string, number | undefined] {
+  const past = { registered: changes.toReversed(), failures: [], decided: [], completeSince };
+  const { spans, since } = courseOf({ id: 'a', state: 'up' }, past, 100, 200);
+  return [spans.map(({ kind, from, to }: Record<string, unknown>) => `${kind} ${from}-${to}`).join(', '), since];
+}
+
+it('shows an expiry as a gap, and dates health from its end', () => {
+  const inBoth = (change: typeof create, time: number) => [change(ADDRESS, time), change(JSON_KEY, time)];
+  const changes = [...inBoth(create, 10), ...inBoth(remove, 120), ...inBoth(create, 160), update(JSON_KEY, 170)];
+  expect(describeCourse(changes)).toEqual(['ok 100-120, off 120-160, ok 160-200', 160]);
+});
+
+it('dates health from a gap that is too old to be drawn', () => {
+  expect(describeCourse([create(ADDRESS, 10), remove(ADDRESS, 20), create(ADDRESS, 30)])).toEqual(['ok 100-200', 30]);
+});
+
+it('ignores a change of layouts, and other instances', () => {
+  const other = [remove('/services/web/b', 140), create('/services/web/b', 150)];
+  const changes = [create(ADDRESS, 10), create(JSON_KEY, 120), remove(ADDRESS, 130), ...other];
+  expect(describeCourse(changes)).toEqual(['ok 100-200', 10]);
+});
+
+it('claims no health for a time whose history was not read', () => {
+  expect(describeCourse([create(ADDRESS, 10)], 150)).toEqual(['ok 150-200', undefined]);
+  expect(describeCourse([], Number.POSITIVE_INFINITY)).toEqual(['', undefined]);
+});
