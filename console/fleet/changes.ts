@@ -2,13 +2,14 @@
  * The latest changes of the store with who made them, when and why. Those of people are kept apart, because programs write
  * far more.
  */
-import { computed, signal } from '@preact/signals';
+import { computed, signal, untracked } from '@preact/signals';
 import { isUserChange } from '../../model/authors.ts';
 import { isReport } from '../../model/prefixes.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { revision, watch } from '../store/live.ts';
+import { listReadable } from '../store/permissions.ts';
 import { rpc } from '../store/session.ts';
 import { shared } from '../store/shared.ts';
 
@@ -134,12 +135,12 @@ export async function valuesOf({ key, revision: at, created, type }: Change): Pr
   return [before?.pair?.value, after?.pair?.value];
 }
 
-async function readEarlier(): Promise<void> {
+async function readEarlier(prefix: Bytes): Promise<void> {
   const found: Change[] = [];
   let people = 0;
   let cursor = '';
   for (let page = 0; page < PAGES_MAX && people < KEPT_MAX; page++) {
-    const answer = await readChanges('', { limit: PAGE, cursor });
+    const answer = await readChanges(prefix, { limit: PAGE, cursor });
     for (const change of answer.changes) if (!change.byProgram) people++;
     found.push(...answer.changes);
     cursor = answer.next;
@@ -157,7 +158,7 @@ export function add(found: readonly Change[]): void {
   all.value = sorted.filter(({ byProgram }) => (byProgram ? ++others : ++people) <= KEPT_MAX);
 }
 
-/** Follows the changes until the returned function is called. */
+/** Follows the changes that the user may read until the returned function is called. */
 export const followChanges = shared(() => {
   let over = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -186,32 +187,35 @@ export const followChanges = shared(() => {
       ),
     );
   };
-  const stop = watch({
-    key: '',
-    end: '\0',
-    from: revision.peek() + 1,
-    newest: NEWEST,
-    people: true,
-    onChanges: (list) => {
-      const found = list
-        .filter(({ pair }) => !isReport(pair.key))
-        .map(({ type, pair }) => ({
-          key: pair.key,
-          at: pair.modRevision,
-          type,
-          created: pair.createRevision === pair.modRevision,
-        }));
-      waiting = [...waiting, ...found].slice(-ASKED_MAX);
-      timer ??= setTimeout(() => {
-        timer = undefined;
-        void ask().catch(() => {});
-      }, ASK_MS);
-    },
-    onRefused: () => {
-      changesState.value = 'failed';
-    },
-  });
-  readEarlier().then(
+  const prefixes = untracked(() => listReadable('')).filter((prefix) => !isReport(prefix));
+  const follow = (key: Bytes) =>
+    watch({
+      key,
+      end: prefixEnd(key),
+      from: revision.peek() + 1,
+      newest: NEWEST,
+      people: true,
+      onChanges: (list) => {
+        const found = list
+          .filter(({ pair }) => !isReport(pair.key))
+          .map(({ type, pair }) => ({
+            key: pair.key,
+            at: pair.modRevision,
+            type,
+            created: pair.createRevision === pair.modRevision,
+          }));
+        waiting = [...waiting, ...found].slice(-ASKED_MAX);
+        timer ??= setTimeout(() => {
+          timer = undefined;
+          void ask().catch(() => {});
+        }, ASK_MS);
+      },
+      onRefused: () => {
+        changesState.value = 'failed';
+      },
+    });
+  const stops = prefixes.map(follow);
+  Promise.all(prefixes.map(readEarlier)).then(
     () => {
       if (!over) changesState.value = 'ready';
     },
@@ -222,6 +226,6 @@ export const followChanges = shared(() => {
   return () => {
     over = true;
     clearTimeout(timer);
-    stop();
+    for (const stop of stops) stop();
   };
 });

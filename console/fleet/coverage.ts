@@ -20,12 +20,20 @@ const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] =
 
 export const isLoading = computed(() => isFleetLoading.value || filesMirror.state.value === 'reading');
 
-/** Names the prefixes that could not be read; '' if there are none. */
+/** Renderer reports say nothing about the health of services. */
+export const isHealthUnknown = computed(() =>
+  sources.value.some(([source]) => source !== filesMirror && source.state.value === 'failed'),
+);
+
+/** Says what could not be read; '' if everything could. */
 export const blindSpots = computed(() => {
   const failed = sources.value.filter(([{ state }]) => state.value === 'failed');
-  if (failed.length === 0) return '';
+  const isPartial = sources.value.some(([source]) => source.isPartial);
+  const scope = isPartial ? t('Showing only what you have permission to read.') : '';
+  if (failed.length === 0) return scope;
   const values = { prefixes: list(failed.flatMap(([, prefixes]) => prefixes)) };
-  return failed.every(([source]) => source.isDenied)
+  const warning = failed.every(([source]) => source.isDenied)
     ? t('Problems may be hidden: you do not have permission to read {prefixes}.', values)
     : t('Problems may be hidden: failed to read {prefixes}.', values);
+  return `${scope} ${warning}`.trim();
 });

@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { address } from '../route.ts';
-import { mayChange } from '../store/session.ts';
+import { mayWriteKey } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
 import { findCauseLater } from './cause-later.ts';
 import type { Phrase } from './phrase.ts';
@@ -67,7 +67,7 @@ export function Lede({ problem, others = [], note = '', isOpen, children }: Lede
       )}
       {note === '' ? null : <p class="warn">{note}</p>}
       <div class="acts">
-        {undo === undefined || !mayChange() ? null : (
+        {undo === undefined || !mayWriteKey(undo.key) ? null : (
           <button type="button" class="btn main" onClick={() => ask(true)}>
             {t('Undo {name}’s change…', { name: personOf(undo.author) })}
           </button>

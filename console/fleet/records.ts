@@ -22,10 +22,10 @@ export const reads = new Mirror(PAGE);
 
 export const followRecords = shared(() => {
   const stops = [
-    failures.follow([FAILURES]),
-    markers.follow([MARKERS_PREFIX]),
+    failures.followReadable([FAILURES]),
+    markers.followReadable([MARKERS_PREFIX]),
     nodeRecords.follow([NODES_PREFIX]),
-    reads.follow([READS]),
+    reads.followReadable([READS]),
   ];
   return () => {
     for (const stop of stops) stop();

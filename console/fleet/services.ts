@@ -60,7 +60,7 @@ export const followServices = shared(() => {
   const stopPrefixes = effect(() => {
     const { value } = roots;
     stop();
-    stop = untracked(() => mirror.follow(value, notice));
+    stop = untracked(() => mirror.followReadable(value, notice));
   });
   const others = [followRecords(), followOverrides()];
   const timer = setInterval(forget, FORGET_MS);
@@ -132,6 +132,13 @@ const MIRRORS = [mirror, failures, overrides, markers, nodeRecords];
 /** A partial fleet would mislead: until its keys are read, every marked instance looks expired. */
 export const isFleetLoading = computed(() => MIRRORS.some(({ state }) => state.value === 'reading'));
 
+/** How many of the layouts the user may read for a service. Node records and markers also name other teams' services. */
+const countLayouts = (name: string): number =>
+  roots.value.filter((root) => mirror.covers(root + fromText(`${name}/`))).length;
+
+const isFullyRead = (name: string): boolean =>
+  mirror.state.value !== 'failed' && countLayouts(name) === roots.value.length;
+
 const sources = MIRRORS.map(({ pairs }) =>
   computed(() => [...pairs.value.values()].flatMap((pair) => read(pair) ?? [])),
 );
@@ -158,7 +165,8 @@ const fleet = computed(() => {
   const countTurns = (key: string) => seen.get(key)?.length ?? 0;
   const records = reports.value.concat(...sources.map(({ value }) => value));
   // Without the instances' keys, markers cannot tell which have expired.
-  const usable = mirror.state.value === 'failed' ? records.filter(({ kind }) => kind !== 'marker') : records;
+  const isWhole = mirror.state.value === 'ready' && !mirror.isPartial;
+  const usable = isWhole ? records : records.filter((part) => part.kind !== 'marker' || isFullyRead(part.name));
   return buildFleet(usable, (name, parts, holds) => {
     const allTurns = seen.size === 0 ? 0 : parts.reduce((sum, { key }) => sum + countTurns(key), 0);
     const extras = JSON.stringify([allTurns, ...(holds ?? [])]);
@@ -185,12 +193,15 @@ let previous = new Map<string, Service>();
 export const services = computed((): readonly Service[] => {
   const next = new Map<string, Service>();
   // Renderers use the default layouts, so only those can confirm that a service is missing.
-  const seesDefaults = mirror.state.value !== 'failed' && textRoots.value.some((root) => DEFAULT_ROOTS.includes(root));
+  const seesDefaults = textRoots.value.some((root) => DEFAULT_ROOTS.includes(root));
+  const isUnread = mirror.state.value === 'failed' && mirror.pairs.value.size === 0;
   for (const service of fleet.value.services as readonly Service[]) {
     const { name, instances, total } = service;
+    // Before the first successful read, other records alone would make every service look down.
+    if (isUnread || countLayouts(name) === 0) continue;
     const known = previous.get(name);
     if (total > 0) next.set(name, known?.instances === instances && known.total === total ? known : service);
-    else if (seesDefaults)
+    else if (seesDefaults && isFullyRead(name))
       next.set(name, { ...service, ...(gone.value.has(name) && { goneAt: gone.value.get(name)! }) });
   }
   const { size } = next;

@@ -16,7 +16,7 @@ import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
-import { listReadable, mayRead } from '../store/permissions.ts';
+import { listReadable } from '../store/permissions.ts';
 import { shared } from '../store/shared.ts';
 import { followTemplates, mirror as templatesMirror } from '../store/templates.ts';
 
@@ -32,7 +32,7 @@ export const followConfigurations = shared(() => configurationsMirror.follow(lis
 /** Reports that the user may not read are left out. */
 export const followReports = shared(() => {
   const stopReports = reportsMirror.follow([SUBSCRIBERS_PREFIX, PROGRAMS_PREFIX].flatMap(listReadable));
-  const stopRenderers = mayRead(PUBLISHED_PREFIX) ? followTemplates() : undefined;
+  const stopRenderers = listReadable(PUBLISHED_PREFIX).length > 0 ? followTemplates() : undefined;
   return () => {
     stopReports();
     stopRenderers?.();

@@ -1,8 +1,9 @@
 /** A copy of all pairs below some prefixes, read once and then kept current by watches. */
-import { batch, signal } from '@preact/signals';
+import { batch, signal, untracked } from '@preact/signals';
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { type Pair, readAll } from './keys.ts';
 import { type Change, watch } from './live.ts';
+import { listReadable } from './permissions.ts';
 import { StoreError } from './session.ts';
 
 const RETRY_MS = 4000;
@@ -37,6 +38,8 @@ export class Mirror {
   readonly pairs = signal<ReadonlyMap<Bytes, Pair>>(new Map());
   readonly state = signal<'reading' | 'ready' | 'failed'>('reading');
   readonly error = signal<unknown>(undefined);
+  /** The readable prefixes, if they are only a part of the requested ones. */
+  readonly #parts = signal<readonly Bytes[] | undefined>(undefined);
   /** Pairs that one request reads. */
   readonly #page: number;
 
@@ -47,6 +50,23 @@ export class Mirror {
   get isDenied(): boolean {
     const { value } = this.error;
     return this.state.value === 'failed' && value instanceof StoreError && value.status === 403;
+  }
+
+  get isPartial(): boolean {
+    return this.#parts.value !== undefined;
+  }
+
+  /** Whether the user's permissions let the mirror have every key under `prefix`, which is within the requested ones. */
+  covers(prefix: Bytes): boolean {
+    return !this.isDenied && (this.#parts.value?.some((part) => prefix.startsWith(part)) ?? true);
+  }
+
+  /** Like {@link follow}, for the readable part of the prefixes. It is denied only if there is none. */
+  followReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
+    const parts = untracked(() => prefixes.flatMap(listReadable));
+    const isPartial = parts.length > 0 && prefixes.some((prefix) => !parts.includes(prefix));
+    this.#parts.value = isPartial ? parts : undefined;
+    return this.follow(isPartial ? parts : prefixes, onChanges);
   }
 
   /** Follows the prefixes until the returned function is called. `onChanges` is called before `pairs` has the changes. */

@@ -10,7 +10,7 @@ const PAGE = 1000;
 
 export const mirror = new Mirror(PAGE);
 
-export const followOverrides = shared(() => mirror.follow([OVERRIDES_PREFIX]));
+export const followOverrides = shared(() => mirror.followReadable([OVERRIDES_PREFIX]));
 
 /** What an agent applies for a stored value: nothing if the value is missing or invalid. */
 export function readEffectiveOverride(value: Bytes | undefined): Override {

@@ -30,7 +30,7 @@ export const templates = computed(() =>
     .sort((a, b) => a.node.localeCompare(b.node, undefined, { numeric: true }) || pathOf(a).localeCompare(pathOf(b))),
 );
 
-export const followTemplates = shared(() => mirror.follow([ROOT]));
+export const followTemplates = shared(() => mirror.followReadable([ROOT]));
 
 /** The path of the target, or the name of the resource if that is not known. */
 export function pathOf({ report, resource }: Template): string {

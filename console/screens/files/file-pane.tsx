@@ -1,11 +1,12 @@
 /** One file of a renderer: what is wrong with it, its text, how that differs from the disk, and where it comes from. */
 import type { JSX } from 'preact';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
-import { filesMirror, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { Lede } from '../../fleet/lede.tsx';
 import { moment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { services } from '../../fleet/services.ts';
+import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { CopyAs } from '../../parts/copy-as.tsx';
 import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
 import { Editor } from '../../parts/editor.tsx';
@@ -31,9 +32,8 @@ export function FilePane({ id, file }: { id: Bytes; file: RenderedFile | undefin
 
 function Gone({ id }: { id: Bytes }): JSX.Element {
   const text =
-    filesMirror.state.value === 'reading'
-      ? t('Loading…')
-      : t('This file is no longer reported. Its renderer has stopped, or its template resource was removed.');
+    explainUnknownFiles(id) ??
+    t('This file is no longer reported. Its renderer has stopped, or its template resource was removed.');
   return (
     <>
       <h1 class="title named">{shown(id)}</h1>

@@ -5,6 +5,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { describeLastReload, files, filesMirror, nameOf, type RenderedFile } from '../../fleet/files.ts';
 import { followFleet } from '../../fleet/problems.ts';
 import { refusalOf } from '../../fleet/said.ts';
+import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { Growing } from '../../parts/growing.tsx';
 import { usePanes } from '../../parts/panes.ts';
 import { Wrong } from '../../parts/wrong.tsx';
@@ -78,9 +79,7 @@ function List({ all, open }: ListProps): JSX.Element {
           }}
         />
       </div>
-      {filesMirror.state.value === 'failed' ? (
-        <Wrong what={t('Failed to load files.')} error={filesMirror.error.value} />
-      ) : null}
+      {hasFailed() ? <Wrong what={t('Failed to load files.')} error={filesMirror.error.value} /> : null}
       {all.length === 0 ? <None /> : null}
       {all.length > 0 && found.length === 0 ? <p class="part soft">{t('No matching files.')}</p> : null}
       {refused.length === 0 ? null : (
@@ -183,9 +182,14 @@ function Row({ file, isOpen, place, children }: RowProps): JSX.Element {
   );
 }
 
+/** A viewer without permission for reports is normal, and needs no alert. */
+const hasFailed = (): boolean =>
+  filesMirror.state.value === 'failed' && (!filesMirror.isDenied || files.value.length > 0);
+
 function None(): JSX.Element | null {
-  if (filesMirror.state.value === 'failed') return null;
-  if (filesMirror.state.value === 'reading') return <p class="part soft">{t('Loading…')}</p>;
+  if (hasFailed()) return null;
+  const unknown = explainUnknownFiles();
+  if (unknown !== undefined) return <p class="part soft">{unknown}</p>;
   return (
     <div class="part soft">
       <p>{t('No renderers are reporting files. Start a renderer with --publish to see its files here:')}</p>

@@ -28,9 +28,7 @@ export function Page(): JSX.Element {
         </div>
         {shown.length === 0 && changesState.value !== 'reading' ? (
           <p class="soft">
-            {changesState.value === 'failed'
-              ? t('Viewing changes requires read access to all keys.')
-              : t('Changes appear here as they happen.')}
+            {changesState.value === 'failed' ? t('Failed to load changes.') : t('Changes appear here as they happen.')}
           </p>
         ) : (
           <List changes={shown} />

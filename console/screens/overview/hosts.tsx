@@ -2,6 +2,7 @@
 import type { JSX } from 'preact';
 import { describeLastReload, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { moment } from '../../fleet/phrase.ts';
+import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { Icon } from '../../parts/icon.tsx';
 import { address } from '../../route.ts';
 import { count, t } from '../../text/text.ts';
@@ -10,6 +11,8 @@ import { pointed, pointing } from './pointed.ts';
 
 export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX.Element {
   if (hosts.length === 0) {
+    const unknown = explainUnknownFiles();
+    if (unknown !== undefined) return <p class="soft">{unknown}</p>;
     return (
       <p class="soft">
         {t('No renderers are reporting files.')} <a href={address('files')}>{t('Enable reporting')}</a>

@@ -1,7 +1,7 @@
 /** The first screen: what is wrong, the road from services to proxies, and what people have changed. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { blindSpots, isLoading } from '../../fleet/coverage.ts';
+import { blindSpots, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
 import { files } from '../../fleet/files.ts';
 import { Lede } from '../../fleet/lede.tsx';
 import { cluster, clusterError } from '../../fleet/members.ts';
@@ -70,9 +70,8 @@ function Well(): JSX.Element {
   return (
     <section class="lede" aria-label={t('Status')}>
       <h1>{describeHealth()}</h1>
-      {blindSpots.value !== '' ? (
-        <p class="warn">{blindSpots.value}</p>
-      ) : unknown === 0 || isLoading.value ? null : (
+      {blindSpots.value !== '' ? <p class="warn">{blindSpots.value}</p> : null}
+      {unknown === 0 || isLoading.value || isHealthUnknown.value ? null : (
         <p>
           <a href={address('nodes')}>
             {count(unknown, '{n} node does not report its status.', '{n} nodes do not report their status.')}
@@ -84,7 +83,7 @@ function Well(): JSX.Element {
 }
 
 function describeHealth(): string {
-  if (blindSpots.value !== '') return t('Health is unknown');
+  if (isHealthUnknown.value) return t('Health is unknown');
   if (isLoading.value) return t('Loading…');
   if (services.value.length === 0 && files.value.length === 0) return t('Cluster healthy');
   const idle = services.value.filter(({ healthy }) => healthy === 0).length;

@@ -16,7 +16,7 @@ import { wayOf } from '../../fleet/way.ts';
 import { KeyName } from '../../parts/name.tsx';
 import { address } from '../../route.ts';
 import { type Bytes, fromText, shown } from '../../store/bytes.ts';
-import { mayChange } from '../../store/session.ts';
+import { mayRead, mayWriteKey } from '../../store/permissions.ts';
 import { count, language, t } from '../../text/text.ts';
 import './people.css';
 
@@ -70,9 +70,8 @@ const isNewest = (change: Change, all: readonly Change[]) => all.find(({ key }) 
 function emptyText(): string {
   if (quorum.value?.accepts === false) return t('Activity is unavailable until the cluster regains quorum.');
   if (changesState.value === 'reading') return '';
-  return changesState.value === 'failed'
-    ? t('Viewing changes requires read access to all keys.')
-    : t('No user activity yet.');
+  if (changesState.value === 'failed') return t('Failed to load changes.');
+  return mayRead('') ? t('No user activity yet.') : t('No user activity in the prefixes that you can read.');
 }
 
 /** '' for today. */
@@ -105,7 +104,7 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
         <b title={claimed ? t('{name} (unverified)', { name: author }) : author}>{person}</b>{' '}
         <Subject change={change} />
       </span>
-      {canUndo && mayChange() && !isRelease(change.key) ? (
+      {canUndo && mayWriteKey(change.key) && !isRelease(change.key) ? (
         <button type="button" class="link" onClick={() => onUndo(change)}>
           {t('Undo…')}
         </button>

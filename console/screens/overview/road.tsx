@@ -5,7 +5,8 @@ import { files } from '../../fleet/files.ts';
 import { cluster, quorum } from '../../fleet/members.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
-import { isFleetLoading, mirror, type Service, services } from '../../fleet/services.ts';
+import { type Service, services } from '../../fleet/services.ts';
+import { explainUnknownFiles, explainUnknownServices } from '../../fleet/unknown.ts';
 import { address } from '../../route.ts';
 import { count, number, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
@@ -46,14 +47,17 @@ function ServiceHeads({ all, since }: { all: readonly Service[]; since: number |
   const total = all.reduce((sum, service) => sum + service.total, 0);
   const passing = all.reduce((sum, service) => sum + service.healthy, 0);
   const broken = problems.value.filter(({ kind }) => kind === 'service').length;
+  const isKnown = all.length > 0 || explainUnknownServices() === undefined;
   return (
     <div class="heads">
       <h2 id="road-services">
-        {t('Services')} <small>{part(all.length - broken, all.length)}</small>
+        {t('Services')} {isKnown ? <small>{part(all.length - broken, all.length)}</small> : null}
       </h2>
       <h2>
         {t('Instances')}{' '}
-        <small>{typeof since === 'number' ? t('as of {time}', { time: moment(since) }) : part(passing, total)}</small>
+        {isKnown ? (
+          <small>{typeof since === 'number' ? t('as of {time}', { time: moment(since) }) : part(passing, total)}</small>
+        ) : null}
       </h2>
     </div>
   );
@@ -70,15 +74,18 @@ function FileHeads({ layout }: { layout: Layout }): JSX.Element {
   const all = files.value;
   const broken = problems.value.filter(({ kind, level }) => kind === 'file' && level === 'bad').length;
   const hosts = layout.hosts.length + layout.moreHosts;
+  const isKnown = all.length > 0 || explainUnknownFiles() === undefined;
   return (
     <div class="heads">
       <h2 id="road-files">
         {t('Rendered files')}{' '}
-        <small>
-          {broken === 0
-            ? number(all.length)
-            : t('{n} of {all} up to date', { n: all.length - broken, all: all.length })}
-        </small>
+        {isKnown ? (
+          <small>
+            {broken === 0
+              ? number(all.length)
+              : t('{n} of {all} up to date', { n: all.length - broken, all: all.length })}
+          </small>
+        ) : null}
       </h2>
       {hosts === 0 ? null : (
         <h2>
@@ -89,8 +96,9 @@ function FileHeads({ layout }: { layout: Layout }): JSX.Element {
   );
 }
 
-function NoServices(): JSX.Element | null {
-  if (isFleetLoading.value || mirror.state.value === 'failed') return null;
+function NoServices(): JSX.Element {
+  const unknown = explainUnknownServices();
+  if (unknown !== undefined) return <p class="soft">{unknown}</p>;
   return (
     <p class="soft">
       {t('No services are registered yet.')} <a href={address('services')}>{t('Register a service')}</a>

@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { findDrift } from '../../../model/releases/plan.ts';
+import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import { Said } from '../../fleet/lede.tsx';
 import { Menu } from '../../parts/menu.tsx';
@@ -17,7 +18,7 @@ import {
 import { formatKeys } from '../../releases/format.ts';
 import { address, route } from '../../route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
-import { mayWrite, writable } from '../../store/permissions.ts';
+import { mayWrite, listReadable, writable } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
 import { Ask, type Question } from './ask.tsx';
 import { FirstRelease } from './first-release.tsx';
@@ -68,6 +69,13 @@ function None(): JSX.Element {
   const { chosen } = route.value;
   const { state, error } = configurationsMirror;
   if (state.value === 'failed') return <Wrong what={t('Failed to load releases.')} error={error.value} />;
+  if (listReadable(CONFIGURATIONS_PREFIX).length === 0) {
+    return (
+      <section class="lede">
+        <p>{t('You do not have permission to read {prefixes}.', { prefixes: CONFIGURATIONS_PREFIX })}</p>
+      </section>
+    );
+  }
   return (
     <section class="lede">
       {configurations.value.length === 0 ? null : <Prefixes name={t('Configurations')} onNew={() => ask(true)} />}

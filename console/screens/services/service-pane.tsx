@@ -2,12 +2,14 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { blindSpots, isHealthUnknown } from '../../fleet/coverage.ts';
 import { Lede } from '../../fleet/lede.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { plain } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { keysRead } from '../../fleet/records.ts';
 import type { Service } from '../../fleet/services.ts';
+import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { CopyAs } from '../../parts/copy-as.tsx';
 import { Icon } from '../../parts/icon.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
@@ -85,9 +87,10 @@ function State({ name, service, onAsk }: StateProps): JSX.Element {
       </button>
     );
   const other = order.value.unlike.find((each) => each.service === service && each.kind !== 'single');
+  const note = service !== undefined && isHealthUnknown.value ? blindSpots.value : '';
   if (problem !== undefined) {
     return (
-      <Lede problem={problem} isOpen>
+      <Lede problem={problem} note={note} isOpen>
         {button}
       </Lede>
     );
@@ -96,16 +99,17 @@ function State({ name, service, onAsk }: StateProps): JSX.Element {
     <>
       <h1 class="title named">{name}</h1>
       <p class="say">
-        {wellText(instances.length, up)}
+        {wellText(name, instances.length, up)}
         {other === undefined ? null : ` ${plain(sentenceOf(other, overrideAuthors.value))}${t('.')}`}
       </p>
+      {note === '' ? null : <p class="warn">{note}</p>}
       {button === null ? null : <div class="acts">{button}</div>}
     </>
   );
 }
 
-function wellText(all: number, up: number): string {
-  if (all === 0) return t('No instances are registered.');
+function wellText(name: string, all: number, up: number): string {
+  if (all === 0) return explainUnknownServices(name) ?? t('No instances are registered.');
   if (up < all)
     return t('{up} of {instances} available.', { up, instances: count(all, '{n} instance', '{n} instances') });
   return all === 1 ? t('The only instance is healthy.') : t('All {n} instances are healthy.', { n: all });

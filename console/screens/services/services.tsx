@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { followFleet } from '../../fleet/problems.ts';
 import { isFleetLoading, mirror, prefixes, services, setPrefixes } from '../../fleet/services.ts';
+import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { usePanes } from '../../parts/panes.ts';
 import { Wrong } from '../../parts/wrong.tsx';
 import { route } from '../../route.ts';
@@ -58,11 +59,12 @@ function useFirst(): string | undefined {
 
 function None(): JSX.Element | null {
   if (mirror.state.value === 'failed') return null;
+  const unknown = explainUnknownServices();
   return (
     <>
       <h1 class="title">{t('Services')}</h1>
-      {isFleetLoading.value ? (
-        <p class="part soft">{t('Loading…')}</p>
+      {unknown !== undefined ? (
+        <p class="part soft">{unknown}</p>
       ) : (
         <div class="part">
           <p class="soft">

@@ -78,6 +78,11 @@ export const fleet: Readonly<Record<string, string>> = {
   '*{name} has no healthy instances*': '*{name} 没有健康的实例*',
   '*{name} has lost {n} of {all} instances*': '*{name} 的 {all} 个实例中有 {n} 个已丢失*',
   'Registrations from {nodes} expired.': '来自 {nodes} 的注册已过期。',
+  'Showing only what you have permission to read.': '仅显示您有权读取的内容。',
+  'Failed to read {prefixes}.': '读取 {prefixes} 失败。',
+  'You do not have permission to read {prefixes}.': '您没有 {prefixes} 的读权限。',
+  'Nothing found, but you do not have permission to read all of {prefixes}.':
+    '未找到内容，但您无权读取 {prefixes} 的全部内容。',
   'Problems may be hidden: you do not have permission to read {prefixes}.':
     '可能存在未显示的问题：你没有读取 {prefixes} 的权限。',
   'Problems may be hidden: failed to read {prefixes}.': '可能存在未显示的问题：读取 {prefixes} 失败。',

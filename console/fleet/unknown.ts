@@ -1,0 +1,33 @@
+/** An empty list means "none" only if its keys have been read. These texts take its place otherwise. */
+import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
+import { type Bytes, fromText, shown } from '../store/bytes.ts';
+import type { Mirror } from '../store/mirror.ts';
+import { listReadable } from '../store/permissions.ts';
+import { list, t } from '../text/text.ts';
+import { filesMirror } from './files.ts';
+import { isFleetLoading, mirror, roots } from './services.ts';
+
+/** Why the instances of a service, or of all services, are unknown; undefined if they are known. */
+export function explainUnknownServices(name?: string): string | undefined {
+  if (isFleetLoading.value) return t('Loading…');
+  const directory = name === undefined ? '' : fromText(`${name}/`);
+  return explainUnread(
+    mirror,
+    roots.value.map((root) => root + directory),
+  );
+}
+
+/** Why a report, or all reports, are unknown; undefined if they are known. */
+export function explainUnknownFiles(id: Bytes = ''): string | undefined {
+  return filesMirror.state.value === 'reading' ? t('Loading…') : explainUnread(filesMirror, [PUBLISHED_PREFIX + id]);
+}
+
+function explainUnread(source: Mirror, prefixes: readonly Bytes[]): string | undefined {
+  const unread = prefixes.filter((prefix) => source.state.value === 'failed' || !source.covers(prefix));
+  if (unread.length === 0) return undefined;
+  const values = { prefixes: list(unread.map((prefix) => shown(prefix))) };
+  if (source.state.value === 'failed' && !source.isDenied) return t('Failed to read {prefixes}.', values);
+  return prefixes.flatMap(listReadable).length > 0
+    ? t('Nothing found, but you do not have permission to read all of {prefixes}.', values)
+    : t('You do not have permission to read {prefixes}.', values);
+}
