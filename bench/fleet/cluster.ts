@@ -13,7 +13,7 @@ import { PASSWORD, type Plan, userOf } from './plan.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const BCRYPT_COST = 10;
-const PERMISSION_TYPES = { read: 0, readwrite: 2 } as const;
+const PERMISSION_TYPES = { read: 0, write: 1, readwrite: 2 } as const;
 /** Only agents use this address, so that a partition does not cut off the benchmark and the renderer. */
 const AGENT_ADDRESS = '127.0.0.2';
 const LOCAL_PORT = 2370;

@@ -23,7 +23,7 @@ export function addPresetFlags(command: Command): Command {
     .option('--preset <name>', `also grant a least-privilege role: ${PRESETS.join(', ')}`)
     .option('--prefix <prefix>', 'key prefix that the preset covers; repeatable (default: none)', collect)
     .option('--service <name>', 'service that the preset covers; repeatable (default: all)', collect)
-    .option('--node <name>', 'node name of the agent or renderer; repeatable (default: any)', collect);
+    .option('--node <name>', 'node of the agent or renderer, or whose files a viewer sees; repeatable', collect);
 }
 
 /** Returns undefined without --preset. Throws a CommandError for invalid flags. */

@@ -12,7 +12,8 @@ import { CommandError, type Context, Exit } from '../context.ts';
 import { change } from '../v3/confirmed-change.ts';
 import type { ScopedPreset } from './preset-flags.ts';
 
-const { READ, READWRITE } = PermissionType.values;
+const { READ, WRITE, READWRITE } = PermissionType.values;
+const PERMISSION_TYPES = { read: READ, write: WRITE, readwrite: READWRITE };
 
 /** `describeUser` may prompt for a password, and is called only for a new user. */
 export async function addPresetUser(
@@ -54,7 +55,7 @@ async function completeRole(context: Context, role: string, grants: readonly Gra
 }
 
 function toPermission({ prefix, access }: Grant): Permission {
-  return { permType: access === 'read' ? READ : READWRITE, ...prefixRange(prefix) };
+  return { permType: PERMISSION_TYPES[access], ...prefixRange(prefix) };
 }
 
 function isListed({ key, range_end, permType }: Permission, list: readonly Permission[]): boolean {

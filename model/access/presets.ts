@@ -22,20 +22,22 @@ export interface Scope {
   readonly prefix?: readonly string[];
   /** Default: all. */
   readonly service?: readonly string[];
-  /** Default: all. */
+  /** Default: all, but see `quotesValues`. */
   readonly node?: readonly string[];
 }
 
 export interface Grant {
   /** The empty prefix covers all keys. */
   readonly prefix: string;
-  readonly access: 'read' | 'readwrite';
+  readonly access: 'read' | 'write' | 'readwrite';
 }
 
 export interface Rule {
   readonly prefixes: readonly string[];
   /** The part of the scope that is appended to each prefix. */
   readonly per?: keyof Scope;
+  /** The keys quote values from any prefix, so a team may read only those of the nodes that its scope names. */
+  readonly quotesValues?: true;
   readonly read?: readonly Preset[];
   readonly readwrite?: readonly Preset[];
 }
@@ -56,8 +58,8 @@ export const RULES: readonly Rule[] = [
   // Not per service, because a reader of many services watches the whole prefixes.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READERS] },
   { prefixes: [NODES_PREFIX], per: 'node', readwrite: ['agent', 'renderer'] },
-  { prefixes: [PUBLISHED_PREFIX], per: 'node', readwrite: ['renderer'] },
-  { prefixes: [NODES_PREFIX, PUBLISHED_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
+  { prefixes: [PUBLISHED_PREFIX], per: 'node', quotesValues: true, read: ['viewer'], readwrite: ['renderer'] },
+  { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
 ];
@@ -68,8 +70,10 @@ export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
     service: scope.service?.map((name) => `${name}/`) ?? [''],
     node: scope.node?.map((name) => `${encodeURIComponent(name)}/`) ?? [''],
   };
+  const mayReadQuotes = scope.node !== undefined || (suffixes.prefix.length === 0 && scope.service === undefined);
   return RULES.flatMap((rule) => {
-    const access = findAccess(rule, preset);
+    const full = findAccess(rule, preset);
+    const access = rule.quotesValues && !mayReadQuotes ? withoutRead(full) : full;
     if (access === undefined) return [];
     const endings = rule.per === undefined ? [''] : suffixes[rule.per];
     return rule.prefixes.flatMap((prefix) => endings.map((ending) => ({ prefix: prefix + ending, access })));
@@ -79,6 +83,9 @@ export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
 export function isScopedBy(preset: Preset, part: keyof Scope): boolean {
   return RULES.some((rule) => rule.per === part && findAccess(rule, preset) !== undefined);
 }
+
+const withoutRead = (access: Grant['access'] | undefined): Grant['access'] | undefined =>
+  access === 'readwrite' ? 'write' : undefined;
 
 function findAccess(rule: Rule, preset: Preset): Grant['access'] | undefined {
   return (['readwrite', 'read'] as const).find((access) => rule[access]?.includes(preset));

@@ -136,6 +136,8 @@ describe('a preset denies', () => {
     ['/_roster/holds/instances/db/x', 'rw r r - r r r r r r'],
     ['/_roster/overrides/api/x', 'r r r - r r r r r r'],
     ['/_roster/nodes/other/x', 'rw rw - - r r - - - r'],
+    ['/_roster/renderers/other/x', '- w - - - r - - - -'],
+    ['/_roster/renderers/api-proxy/x', '- w - - - r - rw - -'],
     ['/_roster/backups/x', '- - - - - rw - - - -'],
   ])('all access to %s except %s', async (key, expected) => {
     const markIfAllowed = (call: Promise<unknown>, mark: string) =>
@@ -177,10 +179,21 @@ describe('user add --preset', () => {
       code: 0,
       stderr: 'User viewer already exists, and keeps its password and roles\n',
     });
-    expect((await ctl('user add viewer --preset viewer')).stderr).toContain(
+    expect((await ctl('user add application --preset application')).stderr).toContain(
       'keeps its earlier, additional permissions',
     );
     expect(await succeed('auth status', 'viewer')).toBe(before);
+  });
+
+  it('grants all renderer reports without a team scope, or on request', async () => {
+    for (const [i, flags] of ['viewer', 'renderer', 'viewer --service api --prefix /_roster/renderers/'].entries()) {
+      await succeed(`user add wide${i}:pw --preset ${flags}`);
+      await succeed('get --prefix /_roster/renderers/', `wide${i}`);
+    }
+    // docs/keys.md narrows the users of 0.3.0 with these commands.
+    await succeed('role revoke-permission --prefix roster:viewer:wide0 /_roster/renderers/');
+    await succeed('role grant-permission --prefix roster:renderer:wide1 write /_roster/renderers/');
+    for (const user of ['wide0', 'wide1']) expect((await ctl('get /_roster/renderers/a/b', user)).code).toBe(1);
   });
 
   it('does not give a new user the wider role of a deleted one', async () => {
