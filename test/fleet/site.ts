@@ -75,7 +75,7 @@ export class Site {
   }
 
   /** Runs the resources in `<node>/conf.d`. */
-  renderer(node: string): Promise<Running> {
+  renderer(node: string, publish: 'state' | 'output' = 'state'): Promise<Running> {
     const stop = new AbortController();
     const args = [
       '--node',
@@ -84,7 +84,7 @@ export class Site {
       join(this.folder, node),
       '--watch',
       '--publish',
-      'state',
+      publish,
       '--node-name',
       node,
     ];
