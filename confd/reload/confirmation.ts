@@ -3,10 +3,10 @@ import { DockerEngine, engineAddress } from '../../lib/host/docker/engine.ts';
 import { locateEngine } from '../../lib/host/docker/locate.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import type { CommandResult } from '../../lib/process/command.ts';
-import { observeHaproxy } from './haproxy-observer.ts';
-import { tailContainerLog, tailLocalLog } from './nginx-log.ts';
-import { type NginxSite, observeNginx } from './nginx-observer.ts';
-import { readByPidFile, readInContainer, readInGroup } from './nginx-processes.ts';
+import { observeHaproxy } from './haproxy/observer.ts';
+import { tailContainerLog, tailLocalLog } from './nginx/log.ts';
+import { type NginxSite, observeNginx } from './nginx/observer.ts';
+import { readByPidFile, readInContainer, readInGroup } from './nginx/processes.ts';
 import { type ChildGroup, CONFIRMED, type Observation } from './observation.ts';
 
 export type NginxLocation =

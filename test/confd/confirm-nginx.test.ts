@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { SecretKeys } from '../../client/sealed/secret-keys.ts';
 import { SecretKeyFile } from '../../confd/keys/secret-key-file.ts';
-import { readByPidFile } from '../../confd/reload/nginx-processes.ts';
+import { readByPidFile } from '../../confd/reload/nginx/processes.ts';
 import type { Renderer } from '../../confd/render/renderer.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { dockerObstacle, startDocker } from '../support/docker.ts';

@@ -1,9 +1,9 @@
 /** Confirms an HAProxy reload through its runtime socket, which the new worker takes over if it has loaded its files. */
 import { connect } from 'node:net';
-import { sleep } from '../../lib/host/wait.ts';
-import { hasSignal, readStatus } from '../../lib/process/process-table.ts';
-import { tailFile } from './log-tail.ts';
-import { type ChildGroup, CONFIRMED, LoggedErrors, type Observation, POLL_MS } from './observation.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import { hasSignal, readStatus } from '../../../lib/process/process-table.ts';
+import { tailFile } from '../log-tail.ts';
+import { type ChildGroup, CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observation.ts';
 
 const ANSWER_TIMEOUT_MS = 2_000;
 /** Limit on the response to `show info`. */

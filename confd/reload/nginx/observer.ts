@@ -2,11 +2,11 @@
  * Confirms an nginx reload from its processes. A master that accepts a configuration starts new workers and then retires
  * all previous ones. A master that rejects it logs the reason and keeps its workers.
  */
-import { sleep } from '../../lib/host/wait.ts';
-import type { CommandResult } from '../../lib/process/command.ts';
-import type { LogTail } from './log-tail.ts';
-import type { Master, NginxProcesses } from './nginx-processes.ts';
-import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from './observation.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import type { CommandResult } from '../../../lib/process/command.ts';
+import type { LogTail } from '../log-tail.ts';
+import type { Master, NginxProcesses } from './processes.ts';
+import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observation.ts';
 
 /** If nothing is in progress for this long, no reload is coming. Allows for commands that signal asynchronously. */
 export const IDLE_MS_MAX = 3_000;

@@ -1,8 +1,8 @@
 /** Finds the error log of a running nginx master. */
 import { isAbsolute, join } from 'node:path';
-import type { DockerEngine } from '../../lib/host/docker/engine.ts';
-import { type LogTail, readPart, tailFile } from './log-tail.ts';
-import type { Master } from './nginx-processes.ts';
+import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
+import { type LogTail, readPart, tailFile } from '../log-tail.ts';
+import type { Master } from './processes.ts';
 
 /** The paths that distributions compile in. Asking `nginx -V` would mean running a program named by a process title. */
 const DEFAULT_CONFIGURATION = '/etc/nginx/nginx.conf';

@@ -1,7 +1,7 @@
 /** Finds the nginx master and its workers, on this host or in a container. nginx shows their roles in process titles. */
 import { readFile } from 'node:fs/promises';
-import type { DockerEngine } from '../../lib/host/docker/engine.ts';
-import { hasSignal, listProcesses, readArguments, readStatus } from '../../lib/process/process-table.ts';
+import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
+import { hasSignal, listProcesses, readArguments, readStatus } from '../../../lib/process/process-table.ts';
 
 const MASTER = 'nginx: master process';
 const WORKER = 'nginx: worker process';
