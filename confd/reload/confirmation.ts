@@ -7,7 +7,7 @@ import { observeHaproxy } from './haproxy/observer.ts';
 import { tailContainerLog, tailLocalLog } from './nginx/log.ts';
 import { type NginxSite, observeNginx } from './nginx/observer.ts';
 import { readByPidFile, readInContainer, readInGroup } from './nginx/processes.ts';
-import { type ChildGroup, CONFIRMED, type Observation } from './observation.ts';
+import type { ChildGroup, Observation } from './observation.ts';
 
 export type NginxLocation =
   | { readonly kind: 'pidFile'; readonly path: string }
@@ -20,13 +20,18 @@ export type Confirmation =
   /** The result of the reload action is the confirmation. */
   | { readonly kind: 'status' };
 
+/** What the reload action addresses. */
+export interface Recipient {
+  readonly child?: ChildGroup | undefined;
+}
+
 /**
  * Call this before the reload action, and the result after it. Neither rejects: a service that cannot be observed still
  * gets its reload, which then counts as failed.
  */
 export async function observe(
   confirmation: Confirmation,
-  child: ChildGroup | undefined,
+  { child }: Recipient,
   timeoutMs: number,
 ): Promise<Observation> {
   const failure = (error: unknown): CommandResult => ({
@@ -35,13 +40,13 @@ export async function observe(
     output: '',
   });
   try {
-    if (confirmation.kind === 'status') return async () => CONFIRMED;
+    if (confirmation.kind === 'status') return async (sent) => sent;
     const observation = await (confirmation.kind === 'haproxy'
       ? observeHaproxy(confirmation.socket, child, timeoutMs)
       : observeNginx(nginxSite(confirmation.location, child), timeoutMs));
-    return () => observation().catch(failure);
+    return (sent) => observation(sent).catch(failure);
   } catch (error) {
-    return async () => failure(error);
+    return async (sent) => (sent.ok ? failure(error) : sent);
   }
 }
 

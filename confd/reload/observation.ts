@@ -7,8 +7,8 @@ export const POLL_MS = 50;
 export const QUOTED_LINES_MAX = 8;
 export const QUOTED_LINE_LENGTH_MAX = 400;
 
-/** Created before a reload action and called after it. Resolves when the proxy has accepted or rejected the reload. */
-export type Observation = () => Promise<CommandResult>;
+/** Created before a reload action and called with its result. Resolves when the proxy has accepted or rejected the reload. */
+export type Observation = (sent: CommandResult) => Promise<CommandResult>;
 
 /** The process of `exec_cmd`, which leads a process group. */
 export interface ChildGroup {

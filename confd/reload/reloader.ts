@@ -178,11 +178,10 @@ export class Reloader {
   async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<CommandResult> {
     const action = this.#action!;
     const observations = await Promise.all(
-      confirming.map((steps) => observe(steps.confirmation!, this.#child, steps.timeoutMs)),
+      confirming.map((steps) => observe(steps.confirmation!, { child: this.#child }, steps.timeoutMs)),
     );
     const result = await (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
-    if (!result.ok) return result;
-    const results = await Promise.all(observations.map((observation) => observation()));
+    const results = await Promise.all(observations.map((observation) => observation(result)));
     return results.find(({ ok }) => !ok) ?? result;
   }
 

@@ -1,6 +1,11 @@
-import type { ChildProcess } from 'node:child_process';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { type ChildProcess, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { open, rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { observe } from '../../confd/reload/confirmation.ts';
+import { waitForWorker } from '../../confd/reload/haproxy/worker.ts';
 import type { Renderer } from '../../confd/render/renderer.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
@@ -8,11 +13,13 @@ import { ask, haproxyTemplate, Proxies } from './proxies.ts';
 import { Workshop } from './workshop.ts';
 
 const SOON = { timeout: 30_000 };
+const SENT = { ok: true, outcome: 'sent', output: '' };
 const SOCKET = 'haproxy_socket = "OUT/admin.sock"';
 const CONFIRM = 'confirm_reload = "haproxy"';
 
 const proxies = new Proxies();
 const shop = new Workshop();
+let commandLine: string[];
 let port: number;
 let master: ChildProcess;
 
@@ -22,10 +29,29 @@ const define = (...fields: string[]): Promise<void> =>
 const change = (answer: string, extra = ''): Promise<void> =>
   shop.put({ '/app/state': JSON.stringify({ answer, extra }) });
 
-const expectApplied = (renderer: Renderer, text: string, reloadConfirmed: boolean): Promise<void> =>
+const expectApplied = (renderer: Renderer, part: string, reloadConfirmed: boolean): Promise<void> =>
   expect
-    .poll(() => shop.read('lb.cfg')?.includes(text) && renderer.status()[0], SOON)
+    .poll(() => shop.read('lb.cfg')?.includes(part) && renderer.status()[0], SOON)
     .toMatchObject({ state: 'in sync', reloadConfirmed });
+
+function askWeight(): Promise<string> {
+  const socket = connect(shop.out('admin.sock'));
+  socket.write('get weight web/a\n');
+  return text(socket);
+}
+
+/** Resolves when the HAProxy that `begin` starts or reloads has read `lb.cfg`. It continues when the result is called. */
+async function stallLoading(begin: () => void): Promise<() => Promise<void>> {
+  const path = shop.out('last.cfg');
+  await rm(path);
+  execFileSync('mkfifo', [path]);
+  begin();
+  const pipe = await open(path, 'w');
+  onTestFinished(() => pipe.close());
+  await rm(path);
+  await writeFile(path, '');
+  return () => pipe.close();
+}
 
 beforeEach(async (context) => {
   const { haproxy } = requirePeers(context, 'haproxy');
@@ -34,7 +60,9 @@ beforeEach(async (context) => {
   await shop.template('lb', haproxyTemplate(port, shop.out('admin.sock')));
   await define();
   expect(await shop.renderer().once(context.signal)).toBe(0);
-  master = proxies.start([haproxy, '-W', '-db', '-f', shop.out('lb.cfg')], shop.out('haproxy.log'));
+  await writeFile(shop.out('last.cfg'), '');
+  commandLine = [haproxy, '-db', '-f', shop.out('lb.cfg'), '-f', shop.out('last.cfg')];
+  master = proxies.start([...commandLine, '-W'], shop.out('haproxy.log'));
   await expect.poll(() => ask(port), SOON).toBe('one');
 });
 
@@ -61,9 +89,9 @@ describe('confirm_reload = "haproxy"', () => {
   it('loses no signal when reloads follow each other at once', async () => {
     const confirmation = { kind: 'haproxy', socket: shop.out('admin.sock') } as const;
     for (let count = 0; count < 10; count++) {
-      const observation = await observe(confirmation, undefined, SOON.timeout);
+      const observation = await observe(confirmation, {}, SOON.timeout);
       master.kill('SIGUSR2');
-      expect(await observation()).toMatchObject({ ok: true });
+      expect(await observation(SENT)).toMatchObject({ ok: true });
     }
   });
 
@@ -87,5 +115,60 @@ describe('confirm_reload = "haproxy"', () => {
     await shop.put({ '/app/weight': '7' });
     await expectApplied(renderer, 'weight 7', false);
     expect(shop.reloads).toHaveLength(1);
+  });
+});
+
+describe("during someone else's reload of HAProxy", () => {
+  async function startRenderer(): Promise<Renderer> {
+    await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
+    const renderer = shop.start();
+    await expectApplied(renderer, 'string one', true);
+    await waitForWorker(shop.out('admin.sock'), SOON.timeout);
+    return renderer;
+  }
+
+  async function stopMaster(): Promise<void> {
+    master.kill();
+    await once(master, 'exit');
+  }
+
+  it('a reload waits for its turn', async () => {
+    const renderer = await startRenderer();
+    const resume = await stallLoading(() => master.kill('SIGUSR2'));
+    await change('two');
+    await expect.poll(() => shop.read('lb.cfg'), SOON).toContain('string two');
+    await expect(waitForWorker(shop.out('admin.sock'), 200)).rejects.toThrow('still busy');
+    await resume();
+    await expectApplied(renderer, 'string two', true);
+    expect(await ask(port)).toBe('two');
+    expect(shop.failures).toEqual([]);
+  });
+
+  it('a runtime update is repeated by a reload', async () => {
+    const renderer = await startRenderer();
+    const resume = await stallLoading(() => master.kill('SIGUSR2'));
+    await shop.put({ '/app/weight': '7' });
+    await expect.poll(askWeight, SOON).toMatch(/^7 /);
+    await resume();
+    await expectApplied(renderer, 'weight 7', true);
+    expect(await askWeight()).toMatch(/^7 \(initial 7\)/);
+  });
+
+  it('a successor that was started with -sf counts as a reload in progress', async () => {
+    await stopMaster();
+    const { pid } = proxies.start(commandLine);
+    await expect.poll(() => ask(port), SOON).toBe('one');
+    const resume = await stallLoading(() => proxies.start([...commandLine, '-sf', String(pid)]));
+    await expect(waitForWorker(shop.out('admin.sock'), 200)).rejects.toThrow('still busy');
+    await resume();
+    expect((await waitForWorker(shop.out('admin.sock'), SOON.timeout))?.pid).not.toBe(pid);
+  });
+
+  it('a worker that was already starting confirms nothing', async () => {
+    await stopMaster();
+    const resume = await stallLoading(() => proxies.start([...commandLine, '-W']));
+    const observation = await observe({ kind: 'haproxy', socket: shop.out('admin.sock') }, {}, SOON.timeout);
+    await resume();
+    expect(await observation(SENT)).toMatchObject({ ok: false, outcome: expect.stringContaining('previous files') });
   });
 });

@@ -2,6 +2,7 @@
 import type { ServerChange } from './changes.ts';
 import { formatServer, haveSameAddress, haveSameOptions, type Server } from './server.ts';
 import { Session } from './session.ts';
+import { isSameWorker, readWorker, waitForWorker } from './worker.ts';
 
 /** A command, and what its response must match. */
 interface Step {
@@ -17,6 +18,8 @@ const GONE_OR_BUSY = new RegExp(`${GONE.source}|${BUSY.source}`);
 export const DRAINING_MAX = 10_000;
 /** Limit on the removed servers that one update retries, because each attempt pauses all of HAProxy's threads. */
 const RETRIES_MAX = 8;
+/** Limit on the wait for a reload that overlaps an update. */
+const RELOAD_WAIT_MS = 60_000;
 
 /** Tracks one HAProxy between two reloads. After an error, its state is unknown and it must be reloaded. */
 export class HaproxyRuntime {
@@ -35,11 +38,16 @@ export class HaproxyRuntime {
     const session = new Session(this.#socketPath);
     try {
       await session.open();
+      const worker = await readWorker(session);
       await this.#add(session, ofKind('add'));
       await runSteps(session, [...ofKind('move').flatMap(moveSteps), ...ofKind('weigh').map(weightStep)]);
       await verifyMoves(session, ofKind('move'));
       await this.#deleteDrained(session);
       await this.#remove(session, ofKind('remove'));
+      // A reload in progress may have read the previous file. One that begins after this check reads the new one.
+      if (!isSameWorker(worker, await waitForWorker(this.#socketPath, RELOAD_WAIT_MS))) {
+        throw new Error('HAProxy was reloaded during the update');
+      }
     } finally {
       session.close();
     }

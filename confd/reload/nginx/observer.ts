@@ -26,7 +26,8 @@ export async function observeNginx(site: NginxSite, timeoutMs: number): Promise<
   const { master, pids } = await readIdle(site, timeoutMs);
   const change = master && new WorkerChange(master, await site.tailLog(master));
   const errors = change?.errors ?? new LoggedErrors();
-  return async () => {
+  return async (sent) => {
+    if (!sent.ok) return sent;
     const endMs = performance.now() + timeoutMs;
     let activeMs = performance.now();
     for (; performance.now() < endMs; await sleep(POLL_MS)) {

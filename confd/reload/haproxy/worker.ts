@@ -1,0 +1,94 @@
+/** Identifies the HAProxy worker behind a runtime socket, and finds out whether a reload is about to replace it. */
+import { sleep } from '../../../lib/host/wait.ts';
+import {
+  hasSignal,
+  listProcesses,
+  readArguments,
+  readProcess,
+  readStatus,
+} from '../../../lib/process/process-table.ts';
+import { POLL_MS } from '../observation.ts';
+import { Session } from './session.ts';
+
+export interface Worker {
+  readonly pid: number;
+  /** Can omit the time that it took to load its files. */
+  readonly uptimeMs: number;
+  /** When it began to load its files, in milliseconds since 1970. Older versions of HAProxy allow only an estimate. */
+  readonly startMs: number;
+}
+
+export async function readWorker(session: Session): Promise<Worker | undefined> {
+  const [answer = ''] = await session.run(['show info float']);
+  const field = (name: string): number => Number(new RegExp(`^${name}: ([\\d.]+)$`, 'm').exec(answer)?.[1]);
+  const [pid, uptimeMs] = [field('Pid'), field('Uptime_sec') * 1_000];
+  if (Number.isNaN(pid + uptimeMs)) return undefined;
+  return { pid, uptimeMs, startMs: field('Start_time_sec') * 1_000 || Date.now() - uptimeMs };
+}
+
+/** Resolves with undefined if no worker responds, as can happen during a reload. */
+export async function askWorker(socketPath: string): Promise<Worker | undefined> {
+  const session = new Session(socketPath);
+  try {
+    await session.open();
+    return await readWorker(session);
+  } catch {
+    return undefined;
+  } finally {
+    session.close();
+  }
+}
+
+/** A restarted container reuses its PIDs, so the uptime counts too. */
+export function isSameWorker(earlier: Worker | undefined, later: Worker | undefined): boolean {
+  if (earlier === undefined || later === undefined) return earlier === later;
+  return earlier.pid === later.pid && earlier.uptimeMs <= later.uptimeMs;
+}
+
+/**
+ * Waits for a reload in progress, which may have read the previous files and makes the master drop its reload signal.
+ * Resolves with the worker that remains, if any. Cannot see a reload in another PID namespace.
+ */
+export async function waitForWorker(socketPath: string, timeoutMs: number): Promise<Worker | undefined> {
+  const endMs = performance.now() + timeoutMs;
+  do {
+    const worker = await askWorker(socketPath);
+    const isBusy = worker !== undefined && isReloading(worker);
+    // Asked again, because a reload may have ended since the first response.
+    if (!isBusy && isSameWorker(worker, await askWorker(socketPath))) return worker;
+    await sleep(POLL_MS);
+  } while (performance.now() < endMs);
+  throw new Error(`HAProxy was still busy with another reload after ${timeoutMs / 1_000} s`);
+}
+
+/** Returns undefined if HAProxy runs without a master, or in another PID namespace. */
+export function findMaster(worker: Worker): number | undefined {
+  const parent = readProcess(worker.pid)?.parent;
+  return parent !== undefined && isHaproxy(parent) ? parent : undefined;
+}
+
+function isHaproxy(pid: number): boolean {
+  return readStatus(pid)('Name').startsWith('haproxy');
+}
+
+function isReloading(worker: Worker): boolean {
+  const master = findMaster(worker);
+  return (master !== undefined && isMasterBusy(master)) || hasSuccessor(worker, master);
+}
+
+/** An idle master sleeps and catches SIGUSR2. It blocks the signal while it loads, and then ignores it for a moment. */
+function isMasterBusy(master: number): boolean {
+  const field = readStatus(master);
+  return field('State') !== 'S' || ['ShdPnd', 'SigBlk', 'SigIgn'].some((mask) => hasSignal(field(mask), 'SIGUSR2'));
+}
+
+/** A new HAProxy, whether a master or a script has started it, names the processes that it replaces after -sf or -st. */
+function hasSuccessor(worker: Worker, master: number | undefined): boolean {
+  const own = readProcess(worker.pid);
+  if (own === undefined || !isHaproxy(own.pid)) return false;
+  return listProcesses().some(({ pid, startTime }) => {
+    if (startTime < own.startTime || pid === master) return false;
+    const replaced = / -s[ft]((?: \d+)+)/.exec(readArguments(pid).join(' '))?.[1]?.trim().split(' ') ?? [];
+    return replaced.map(Number).some((each) => each === own.pid || each === master) && isHaproxy(pid);
+  });
+}
