@@ -7,8 +7,13 @@ export const POLL_MS = 50;
 export const QUOTED_LINES_MAX = 8;
 export const QUOTED_LINE_LENGTH_MAX = 400;
 
+export interface Verdict extends CommandResult {
+  /** The proxy keeps running with its previous files, and another attempt could interrupt its traffic. */
+  readonly isRetryHarmful?: boolean;
+}
+
 /** Created before a reload action and called with its result. Resolves when the proxy has accepted or rejected the reload. */
-export type Observation = (sent: CommandResult) => Promise<CommandResult>;
+export type Observation = (sent: CommandResult) => Promise<Verdict>;
 
 /** The process of `exec_cmd`, which leads a process group. */
 export interface ChildGroup {

@@ -23,6 +23,29 @@ function holds(refused: Refusal | undefined, contents: string, nowMs: number): b
   return refused?.contents === contents && nowMs < refused.atMs + refused.pauseMs;
 }
 
+/** Delays the next reload for files that stay on disk although the running service has not loaded them. */
+export class ReloadHold {
+  #last: (Refusal & { readonly error: Error }) | undefined;
+
+  get endMs(): number | undefined {
+    return this.#last && this.#last.atMs + this.#last.pauseMs;
+  }
+
+  begin(contents: string, error: Error, nowMs: number): void {
+    const earlier = this.#last?.contents === contents ? this.#last : undefined;
+    this.#last = { ...refusal(contents, nowMs, earlier), error };
+  }
+
+  clear(): void {
+    this.#last = undefined;
+  }
+
+  /** Returns the error of the last attempt if it is too early to try these files again. */
+  reason(contents: string, nowMs: number): Error | undefined {
+    return holds(this.#last, contents, nowMs) ? this.#last?.error : undefined;
+  }
+}
+
 export class Refusals {
   /** The last refused files that new versions of templates have made, with these versions. */
   #ofTemplates: (Refusal & { readonly templates: readonly unknown[]; readonly error: Error }) | undefined;

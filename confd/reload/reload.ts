@@ -1,10 +1,11 @@
 /** Runs one reload: its action, its confirmation, then the probes of all affected resources. */
 
-import { type Command, type CommandResult, commandText, failureText, runCommand } from '../../lib/process/command.ts';
+import { type Command, commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
+import type { Verdict } from './observation.ts';
 import type { ReloadAction } from './reload-action.ts';
 import { type Secrecy, shownResult } from './shown-output.ts';
 
@@ -30,13 +31,16 @@ export interface ReloadPlan {
   /** Describes the action. */
   readonly text: string;
   /** Runs the action and waits for its confirmations. */
-  act(timeoutMs: number): Promise<CommandResult>;
+  act(timeoutMs: number): Promise<Verdict>;
   /** Those of all affected resources. */
   readonly steps: readonly ReloadSteps[];
   readonly dests: readonly string[];
   /** Whether success means that the service uses all the files. */
   readonly isConfirmed: boolean;
 }
+
+/** A failed reload that must not be repeated soon. */
+export class HarmfulReloadError extends Error {}
 
 /** Delay between two attempts of a probe. */
 const PROBE_PAUSE_MS = 500;
@@ -64,7 +68,8 @@ export async function reload(
     log.info({ command: text }, 'waiting for the reload command to finish; send a second signal to terminate it'),
   );
   const result = await act(Math.max(...steps.map(({ timeoutMs }) => timeoutMs)));
-  let error = result.ok ? undefined : new Error(failureText(text, shownResult(result, settings)));
+  const Failure = result.isRetryHarmful ? HarmfulReloadError : Error;
+  let error: Error | undefined = result.ok ? undefined : new Failure(failureText(text, shownResult(result, settings)));
   const probes = new Map<string, ReloadSteps>();
   for (const step of steps) if (step.probeCommand !== undefined) probes.set(commandText(step.probeCommand), step);
   for (const { probeCommand, probeTimeoutMs } of probes.values()) {

@@ -3,10 +3,11 @@
  * shows whether the new files were at fault or the service.
  */
 import type { Logger } from '../../lib/host/log.ts';
-import type { CommandResult } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import { observe } from './confirmation.ts';
-import { type ReloadSteps, reload } from './reload.ts';
+import type { Verdict } from './observation.ts';
+import { ReloadHold } from './refusals.ts';
+import { HarmfulReloadError, type ReloadSteps, reload } from './reload.ts';
 import { actionText, type ReloadAction, runAction } from './reload-action.ts';
 import type { Secrecy } from './shown-output.ts';
 import type { SupervisedChild } from './supervised-child.ts';
@@ -17,6 +18,8 @@ export interface Reloadable {
   readonly reload: ReloadSteps;
   /** Files on disk that the service has yet to load. */
   readonly dueFiles: readonly string[];
+  /** Identifies the content of these files. */
+  readonly dueContents: string;
   /** Whether files are being changed at present. A reload then says nothing about them. */
   readonly isChanging: boolean;
   /** Whether every file has the content of the last render. */
@@ -62,6 +65,7 @@ export class Reloader {
   readonly #members: ReadonlySet<Reloadable>;
   /** Called when a reload that had to wait is due. */
   readonly #onDue: () => void;
+  readonly #hold = new ReloadHold();
   #child: SupervisedChild | undefined;
   #failed = false;
   #lastMs = Number.NEGATIVE_INFINITY;
@@ -85,6 +89,11 @@ export class Reloader {
   /** Whether the last reload has failed, and not because of the new files. */
   get failed(): boolean {
     return this.#failed;
+  }
+
+  /** After a failed reload, the time before which it is not repeated for the same files, in milliseconds since 1970. */
+  get heldUntilMs(): number | undefined {
+    return this.#failed ? this.#hold.endMs : undefined;
   }
 
   /** Called if the child process must not be started. */
@@ -122,15 +131,24 @@ export class Reloader {
     const due = [...this.#members].filter(
       (member) => member.dueFiles.length > 0 && (member.reload.haproxySocket === undefined || !member.isChanging),
     );
-    if ((due.length === 0 && !isFirst) || this.#mustWait(due)) return;
+    if (due.length === 0 && !isFirst) return;
+    const contents = due.map((member) => member.dueContents).join();
+    const heldError = this.#hold.reason(contents, Date.now());
+    if (heldError !== undefined) return this.#fail(due, heldError);
+    if (this.#mustWait(due)) return;
     const error = await this.#run(due);
+    if (error instanceof HarmfulReloadError) this.#hold.begin(contents, error, Date.now());
+    else this.#hold.clear();
     if (error === undefined) {
       for (const member of due) member.countReload();
       await this.#finish(due);
-    } else if (!(await this.#rollBack(due, error))) {
-      this.#failed = true;
-      for (const member of due) member.reloadFailed(error);
-    }
+    } else if (await this.#rollBack(due, error)) this.#hold.clear();
+    else this.#fail(due, error);
+  }
+
+  #fail(members: readonly Reloadable[], error: Error): void {
+    this.#failed = true;
+    for (const member of members) member.reloadFailed(error);
   }
 
   /** Whether all files are written, so that the service can start. */
@@ -175,7 +193,7 @@ export class Reloader {
   }
 
   /** Takes no signal, because a running reload always completes. */
-  async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<CommandResult> {
+  async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<Verdict> {
     const action = this.#action!;
     const observations = await Promise.all(
       confirming.map((steps) => observe(steps.confirmation!, { child: this.#child }, steps.timeoutMs)),

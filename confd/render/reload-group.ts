@@ -197,7 +197,8 @@ export class ReloadGroup {
     }
     const { retryMinMs, retryMaxMs } = this.#settings.timing;
     const backoffMs = Math.min(retryMinMs * 2 ** Math.min(this.#failures++, 30), retryMaxMs);
-    const pauseMs = backoffMs * (0.75 + Math.random() / 2);
+    const heldUntilMs = failed.some((member) => member.failedBeforeReload) ? undefined : this.#reloader.heldUntilMs;
+    const pauseMs = Math.max(backoffMs * (0.75 + Math.random() / 2), (heldUntilMs ?? 0) - Date.now());
     this.#retryAtMs = Date.now() + pauseMs;
     this.#retryTimer = setTimeout(() => {
       for (const member of failed) this.#dirty.add(member);

@@ -42,6 +42,7 @@ export class RenderUnit implements KeyReader {
   readonly #failures: FailureState;
   /** Made the file on disk. */
   #writtenBy: CompiledTemplate | undefined;
+  #writtenVersion: string | undefined;
   /** The instances in the file on disk, and in the one that the service has loaded. */
   #writtenServices: ServiceLists | undefined;
   #appliedServices: ServiceLists | undefined;
@@ -103,6 +104,11 @@ export class RenderUnit implements KeyReader {
   get isByNewTemplate(): boolean {
     const { accepted } = this.wanted.run;
     return this.state.isDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenBy);
+  }
+
+  /** Identifies the file on disk. Undefined if it is a restored one. */
+  get writtenVersion(): string | undefined {
+    return this.#writtenVersion;
   }
 
   get isConfirmed(): boolean {
@@ -209,6 +215,7 @@ export class RenderUnit implements KeyReader {
     const isDue = (await this.file.settle(file)) || (this.#duties.confirms && !this.isConfirmed);
     this.#finish(output);
     this.#writtenBy = output.template;
+    this.#writtenVersion = output.version;
     this.#writtenServices = output.services;
     if (!isDue) this.#appliedServices = output.services;
     this.state.step(isDue ? 'write' : 'match');
@@ -250,6 +257,7 @@ export class RenderUnit implements KeyReader {
     try {
       if (!(await this.file.restore())) return false;
       this.#writtenBy = undefined;
+      this.#writtenVersion = undefined;
       this.#writtenServices = this.#appliedServices;
       this.state.step('restore');
       return true;

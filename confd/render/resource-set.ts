@@ -74,6 +74,11 @@ export class ResourceSet implements Reloadable {
     return this.#targets.some((targets) => targets.failed) || this.#units.some((unit) => unit.failed);
   }
 
+  /** Whether a step before the reload has failed. */
+  get failedBeforeReload(): boolean {
+    return this.status().some(({ error }) => error !== undefined && error.stage !== 'reload');
+  }
+
   /** Whether an earlier version of a template is in use, because the newest one is broken or was refused. */
   get setBack(): boolean {
     return this.#targets.some((targets) => targets.setBack);
@@ -96,6 +101,10 @@ export class ResourceSet implements Reloadable {
 
   get dueFiles(): string[] {
     return this.#dueUnits.map((unit) => unit.resource.dest);
+  }
+
+  get dueContents(): string {
+    return this.#dueUnits.map((unit) => unit.writtenVersion).join();
   }
 
   get lacksNames(): boolean {

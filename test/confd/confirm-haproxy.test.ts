@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { observe } from '../../confd/reload/confirmation.ts';
 import { waitForWorker } from '../../confd/reload/haproxy/worker.ts';
+import { REFUSED_MIN_MS } from '../../confd/reload/refusals.ts';
 import type { Renderer } from '../../confd/render/renderer.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
@@ -84,6 +85,29 @@ describe('confirm_reload = "haproxy"', () => {
     await change('four');
     await expectApplied(renderer, 'string four', true);
     expect(await ask(port)).toBe('four');
+  });
+
+  it.each([
+    ['rejects the reload', ''],
+    ['keeps running after reload_cmd fails', "grep -q 'string four' OUT/lb.cfg && "],
+  ])('does not resend an unchanged file soon if HAProxy %s', async (_name, guard) => {
+    await change('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
+    await define(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
+    const renderer = shop.start();
+    await expect.poll(() => renderer.status()[0]?.nextRetryMs, SOON).toBeGreaterThan(Date.now() + REFUSED_MIN_MS / 2);
+    // This key causes a render with the same output.
+    const failures = shop.failures.length;
+    await shop.put({ '/app/weight': '1' });
+    await expect.poll(() => shop.failures.length, SOON).toBeGreaterThan(failures);
+    expect(shop.reloads).toHaveLength(1);
+    await change('four');
+    await expectApplied(renderer, 'string four', true);
+  });
+
+  it('retries soon if HAProxy is not running', async () => {
+    await define('reload_cmd = "false"', 'haproxy_socket = "OUT/absent.sock"', CONFIRM);
+    shop.start();
+    await expect.poll(() => shop.reloads.length, SOON).toBeGreaterThan(1);
   });
 
   it('loses no signal when reloads follow each other at once', async () => {

@@ -15,8 +15,10 @@ export async function observeHaproxy(
   const master = previous && findMaster(previous);
   // The master reports a failed reload on its standard error.
   const log = master === undefined ? undefined : await tailFile(`/proc/${master}/fd/2`);
+  // While a new HAProxy tries to bind a busy port, the running one pauses all its listeners.
+  const isRetryHarmful = previous !== undefined;
   return async (sent) => {
-    if (!sent.ok) return sent;
+    if (!sent.ok) return { ...sent, isRetryHarmful };
     const errors = new LoggedErrors();
     let worker: Worker | undefined;
     for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await sleep(POLL_MS)) {
@@ -29,10 +31,12 @@ export async function observeHaproxy(
       for (const line of (await log?.()) ?? []) {
         if (!line.includes(` (${master}) : `)) continue;
         if (line.startsWith('[ALERT]')) errors.add(line.replace(/\s+\(\d+\) :/, ''));
-        if (/Loading failure!|Failed to load worker/.test(line)) return errors.failure('HAProxy rejected the reload');
+        if (/Loading failure!|Failed to load worker/.test(line)) {
+          return { ...errors.failure('HAProxy rejected the reload'), isRetryHarmful };
+        }
       }
     }
     const problem = worker === undefined ? `did not respond on ${socketPath}` : 'did not start a new worker';
-    return errors.failure(`HAProxy ${problem} within ${timeoutMs / 1_000} s; see its log`);
+    return { ...errors.failure(`HAProxy ${problem} within ${timeoutMs / 1_000} s; see its log`), isRetryHarmful };
   };
 }
