@@ -22,6 +22,8 @@ export type Confirmation =
 
 /** What the reload action addresses. */
 export interface Recipient {
+  /** Whether the action signals the process in a PID file. */
+  readonly isPidFile?: boolean;
   readonly child?: ChildGroup | undefined;
 }
 
@@ -31,7 +33,7 @@ export interface Recipient {
  */
 export async function observe(
   confirmation: Confirmation,
-  { child }: Recipient,
+  recipient: Recipient,
   timeoutMs: number,
 ): Promise<Observation> {
   const failure = (error: unknown): CommandResult => ({
@@ -42,24 +44,30 @@ export async function observe(
   try {
     if (confirmation.kind === 'status') return async (sent) => sent;
     const observation = await (confirmation.kind === 'haproxy'
-      ? observeHaproxy(confirmation.socket, child, timeoutMs)
-      : observeNginx(nginxSite(confirmation.location, child), timeoutMs));
+      ? observeHaproxy(confirmation.socket, recipient.child, timeoutMs)
+      : observeNginx(nginxSite(confirmation.location, recipient), timeoutMs));
     return (sent) => observation(sent).catch(failure);
   } catch (error) {
     return async (sent) => (sent.ok ? failure(error) : sent);
   }
 }
 
-function nginxSite(location: NginxLocation, child: ChildGroup | undefined): NginxSite {
+function nginxSite(location: NginxLocation, { isPidFile = false, child }: Recipient): NginxSite {
   if (location.kind === 'pidFile') {
     const { path } = location;
-    return { place: `with the PID in ${path}`, read: () => readByPidFile(path), tailLog: tailLocalLog };
+    return {
+      place: `with the PID in ${path}`,
+      read: () => readByPidFile(path),
+      tailLog: tailLocalLog,
+      signalsMaster: () => isPidFile,
+    };
   }
   if (location.kind === 'child') {
     return {
       place: 'under exec_cmd',
       read: async () => readInGroup(child?.pid),
       tailLog: tailLocalLog,
+      signalsMaster: ({ pid }) => pid === child?.pid,
       isAlive: () => child?.pid !== undefined,
     };
   }
@@ -72,5 +80,6 @@ function nginxSite(location: NginxLocation, child: ChildGroup | undefined): Ngin
     place: `in container ${name}`,
     read: () => readInContainer(engine, name, signal),
     tailLog: () => tailContainerLog(engine, name, signal),
+    signalsMaster: ({ parent }, pids) => !pids.includes(parent),
   };
 }

@@ -195,8 +195,9 @@ export class Reloader {
   /** Takes no signal, because a running reload always completes. */
   async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<Verdict> {
     const action = this.#action!;
+    const recipient = { isPidFile: action.kind === 'process', child: this.#child };
     const observations = await Promise.all(
-      confirming.map((steps) => observe(steps.confirmation!, { child: this.#child }, steps.timeoutMs)),
+      confirming.map((steps) => observe(steps.confirmation!, recipient, steps.timeoutMs)),
     );
     const result = await (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
     const results = await Promise.all(observations.map((observation) => observation(result)));

@@ -5,9 +5,11 @@ import { dirname } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { SecretKeys } from '../../client/sealed/secret-keys.ts';
 import { SecretKeyFile } from '../../confd/keys/secret-key-file.ts';
+import { IDLE_MS_MAX } from '../../confd/reload/nginx/observer.ts';
 import { readByPidFile } from '../../confd/reload/nginx/processes.ts';
 import type { Renderer } from '../../confd/render/renderer.ts';
 import { silentLogger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { dockerObstacle, startDocker } from '../support/docker.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
@@ -137,6 +139,18 @@ describe('confirm_reload = "nginx"', () => {
     await expectLive(renderer, 'two');
     // On a very slow machine, nginx gives up first.
     if (!shop.read('error.log')!.includes('still could not bind')) expect(shop.failures).toEqual([]);
+  });
+
+  it('waits for a reload that reaches nginx late', async () => {
+    const master = await startNginx();
+    await define('reload_cmd = "touch OUT/sent"', 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
+    const renderer = shop.start();
+    await expect.poll(() => shop.read('sent'), SOON).toBe('');
+    // The delay is the input here: a longer one on a slow machine changes nothing.
+    await sleep(IDLE_MS_MAX + 500);
+    master.kill('SIGHUP');
+    await expectLive(renderer, 'one');
+    expect(shop.failures).toEqual([]);
   });
 
   it('rolls back a rejected file, and confirms the previous one', async () => {

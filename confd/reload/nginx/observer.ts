@@ -8,7 +8,7 @@ import type { LogTail } from '../log-tail.ts';
 import type { Master, NginxProcesses } from './processes.ts';
 import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observation.ts';
 
-/** If nothing is in progress for this long, no reload is coming. Allows for commands that signal asynchronously. */
+/** A master that has received the reload and then does nothing for this long has rejected it. */
 export const IDLE_MS_MAX = 3_000;
 
 /** Where an nginx runs. */
@@ -17,6 +17,8 @@ export interface NginxSite {
   readonly place: string;
   read(): Promise<NginxProcesses>;
   tailLog(master: Master): Promise<LogTail>;
+  /** Whether the reload action signals the master itself. A command or a wrapper may pass the reload on much later. */
+  signalsMaster(master: Master, pids: readonly number[]): boolean;
   /** Whether the process that starts nginx is running. Known only for `exec_cmd`. */
   isAlive?(): boolean;
 }
@@ -26,24 +28,26 @@ export async function observeNginx(site: NginxSite, timeoutMs: number): Promise<
   const { master, pids } = await readIdle(site, timeoutMs);
   const change = master && new WorkerChange(master, await site.tailLog(master));
   const errors = change?.errors ?? new LoggedErrors();
+  const isSignaled = master !== undefined && site.signalsMaster(master, pids);
   return async (sent) => {
     if (!sent.ok) return sent;
     const endMs = performance.now() + timeoutMs;
     let activeMs = performance.now();
+    let current: Master | undefined;
     for (; performance.now() < endMs; await sleep(POLL_MS)) {
-      const current = (await site.read()).master;
-      const isAlive = site.isAlive?.();
-      if (isAlive === false) return errors.failure('nginx exited; see its output');
-      if (current !== undefined) {
-        const result = current.pid === master?.pid ? await change?.judge(current) : judgeNewMaster(current, pids);
-        if (result !== undefined) return result;
+      current = (await site.read()).master;
+      if (site.isAlive?.() === false) return errors.failure('nginx exited; see its output');
+      if (current === undefined) continue;
+      const result = current.pid === master?.pid ? await change?.judge(current) : judgeNewMaster(current, pids);
+      if (result !== undefined) return result;
+      const isReceived = current.pid === master?.pid && (isSignaled || change?.hasReacted);
+      if (!isReceived || current.isBusy || change?.isRetiring(current)) activeMs = performance.now();
+      else if (performance.now() - activeMs >= IDLE_MS_MAX) {
+        return errors.failure('nginx rejected or did not receive the reload; see its error log');
       }
-      if (current === undefined ? isAlive : current.isBusy || change?.isRetiring(current)) activeMs = performance.now();
-      if (performance.now() - activeMs < IDLE_MS_MAX) continue;
-      if (current === undefined) return errors.failure(`found no nginx master process ${site.place}`);
-      return errors.failure('nginx rejected or did not receive the reload; see its error log');
     }
-    return errors.failure(`nginx did not complete the reload within ${timeoutMs / 1_000} s`);
+    if (current === undefined) return errors.failure(`found no nginx master process ${site.place}`);
+    return errors.failure(`nginx did not complete the reload within ${timeoutMs / 1_000} s; see its error log`);
   };
 }
 
@@ -72,10 +76,17 @@ class WorkerChange {
   #hasOverlapped = false;
   #hasCrashed = false;
   #isRejected = false;
+  #wasBusy = false;
+  #hasReacted = false;
 
   constructor({ workers }: Master, log: LogTail) {
     this.#previous = workers;
     this.#log = log;
+  }
+
+  /** Whether the master was seen to work on a reload, or has logged an error. */
+  get hasReacted(): boolean {
+    return this.#hasReacted;
   }
 
   /** Whether new workers run, and previous ones have yet to stop accepting connections. */
@@ -88,6 +99,9 @@ class WorkerChange {
     const added = workers.filter((pid) => !this.#previous.includes(pid));
     this.#hasOverlapped ||=
       added.length > 0 && this.#previous.every((pid) => workers.includes(pid) || retiring.includes(pid));
+    // One busy poll may show only that the master is reaping a retired worker.
+    this.#hasReacted ||= isBusy && this.#wasBusy;
+    this.#wasBusy = isBusy;
     if (isBusy) return undefined;
     for (const line of await this.#log()) this.#note(line);
     const isReplaced = added.length > 0 && added.length === workers.length;
@@ -100,6 +114,7 @@ class WorkerChange {
     // Without the time and PID, a repeated failure has the same message.
     const [, level, text = ''] = /\[(emerg|alert)\] \d+#\d+: (.*)/.exec(line) ?? [];
     if (level === undefined) return;
+    this.#hasReacted = true;
     this.errors.add(`[${level}] ${text}`);
     this.#hasCrashed ||= /^worker process \d+ exited/.test(text);
     // nginx retries bind() for 2.5 s, and logs "still could not bind()" if it gives up.

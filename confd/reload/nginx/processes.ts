@@ -9,6 +9,7 @@ const RETIRING_WORKER = 'nginx: worker process is shutting down';
 
 export interface Master {
   readonly pid: number;
+  readonly parent: number;
   /** Includes its command line. */
   readonly title: string;
   /** Whether it is starting, reloading or about to reload. */
@@ -45,10 +46,14 @@ function findMaster<T extends TitledProcess>(processes: readonly T[]): T | undef
   return titled.find(({ parent }) => !titled.some(({ pid }) => pid === parent));
 }
 
-function describeMaster({ pid, title }: TitledProcess, busy: boolean, processes: readonly TitledProcess[]): Master {
+function describeMaster(
+  { pid, parent, title }: TitledProcess,
+  busy: boolean,
+  processes: readonly TitledProcess[],
+): Master {
   const children = (role: string): number[] =>
     processes.filter((each) => each.parent === pid && each.title === role).map((each) => each.pid);
-  return { pid, title, isBusy: busy, workers: children(WORKER), retiring: children(RETIRING_WORKER) };
+  return { pid, parent, title, isBusy: busy, workers: children(WORKER), retiring: children(RETIRING_WORKER) };
 }
 
 /** `isCandidate` selects the processes that may be the master. */
