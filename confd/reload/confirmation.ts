@@ -6,7 +6,7 @@ import type { CommandResult } from '../../lib/process/command.ts';
 import { observeHaproxy } from './haproxy/observer.ts';
 import { tailContainerLog, tailLocalLog } from './nginx/log.ts';
 import { type NginxSite, observeNginx } from './nginx/observer.ts';
-import { readByPidFile, readInContainer, readInGroup } from './nginx/processes.ts';
+import { readByPidFile, readInContainer, readUnder } from './nginx/processes.ts';
 import type { ChildGroup, Observation } from './observation.ts';
 
 export type NginxLocation =
@@ -65,7 +65,7 @@ function nginxSite(location: NginxLocation, { isPidFile = false, child }: Recipi
   if (location.kind === 'child') {
     return {
       place: 'under exec_cmd',
-      read: async () => readInGroup(child?.pid),
+      read: async () => readUnder(child?.pid),
       tailLog: tailLocalLog,
       signalsMaster: ({ pid }) => pid === child?.pid,
       isAlive: () => child?.pid !== undefined,

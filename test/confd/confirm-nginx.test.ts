@@ -222,6 +222,13 @@ describe('confirm_reload = "nginx"', () => {
     await expectFailure(shop.start(), /nginx exited/);
   });
 
+  it('finds a master that a launcher has moved to another process group', async () => {
+    // Like tini, a shell with job control starts a new group.
+    const launcher = `set -m; ${shellLine()} & trap 'kill $!; wait' TERM; wait`;
+    await define(`exec_cmd = ${JSON.stringify(['bash', '-c', launcher])}`, CONFIRM);
+    await expectLive(shop.start(), 'one');
+  });
+
   it('covers the other resources that share the reload', async () => {
     await startNginx();
     await shop.put({ '/other': '' });

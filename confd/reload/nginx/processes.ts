@@ -1,7 +1,13 @@
 /** Finds the nginx master and its workers, on this host or in a container. nginx shows their roles in process titles. */
 import { readFile } from 'node:fs/promises';
 import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
-import { hasSignal, listProcesses, readArguments, readStatus } from '../../../lib/process/process-table.ts';
+import {
+  hasSignal,
+  listProcesses,
+  type ProcessInfo,
+  readArguments,
+  readStatus,
+} from '../../../lib/process/process-table.ts';
 
 const MASTER = 'nginx: master process';
 const WORKER = 'nginx: worker process';
@@ -56,8 +62,8 @@ function describeMaster(
   return { pid, parent, title, isBusy: busy, workers: children(WORKER), retiring: children(RETIRING_WORKER) };
 }
 
-/** `isCandidate` selects the processes that may be the master. */
-function readLocal(isCandidate: (process: { pid: number; group: number }) => boolean): NginxProcesses {
+/** `select` returns the processes that may be the master. */
+function readLocal(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): NginxProcesses {
   const table = listProcesses();
   if (table.length === 0) throw new Error('confirm_reload = "nginx" requires Linux with /proc; use probe_cmd instead');
   const withTitle = ({ pid, parent }: { pid: number; parent: number }): TitledProcess => ({
@@ -66,7 +72,7 @@ function readLocal(isCandidate: (process: { pid: number; group: number }) => boo
     title: readArguments(pid).join(' ').trim(),
   });
   const pids = table.map(({ pid }) => pid);
-  const master = findMaster(table.filter(isCandidate).map(withTitle));
+  const master = findMaster(select(table).map(withTitle));
   if (master === undefined) return { master, pids };
   const field = readStatus(master.pid);
   const busy = isBusy(field('State'), [field('SigBlk'), field('ShdPnd')]);
@@ -78,11 +84,16 @@ function readLocal(isCandidate: (process: { pid: number; group: number }) => boo
 export async function readByPidFile(path: string): Promise<NginxProcesses> {
   // The file is missing while nginx is stopped.
   const wanted = Number.parseInt(await readFile(path, 'utf8').catch(() => ''), 10);
-  return readLocal(({ pid }) => pid === wanted);
+  return readLocal((table) => table.filter(({ pid }) => pid === wanted));
 }
 
-export function readInGroup(leader: number | undefined): NginxProcesses {
-  return readLocal(({ group }) => group === leader);
+/** Searches the leader's group and its descendants, because a launcher such as tini starts a new group. */
+export function readUnder(leader: number | undefined): NginxProcesses {
+  return readLocal((table) => {
+    const found = new Set(table.filter(({ group }) => group === leader));
+    for (const { pid } of found) for (const each of table) if (each.parent === pid) found.add(each);
+    return [...found];
+  });
 }
 
 export async function readInContainer(
