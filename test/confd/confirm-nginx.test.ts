@@ -224,7 +224,7 @@ describe('confirm_reload = "nginx"', () => {
 
   it('finds a master that a launcher has moved to another process group', async () => {
     // Like tini, a shell with job control starts a new group.
-    const launcher = `set -m; ${shellLine()} & trap 'kill $!; wait' TERM; wait`;
+    const launcher = `exec 2> /dev/null; set -m; ${shellLine()} & trap 'kill $!; wait' TERM; wait`;
     await define(`exec_cmd = ${JSON.stringify(['bash', '-c', launcher])}`, CONFIRM);
     await expectLive(shop.start(), 'one');
   });
