@@ -47,7 +47,8 @@ export function statusTable({ resources, files, trouble, readers }: StatusReport
   const rows = resources.map(({ dest, state, revision, nextRetryMs, error }) => {
     const retry = nextRetryMs === undefined ? '-' : seconds(nextRetryMs, nowMs);
     const shown = isStale && state === 'in sync' ? 'stale' : state;
-    return [dest, shown, String(revision), retry, error === undefined ? '-' : `${error.stage}: ${error.message}`];
+    const lastError = error === undefined ? '-' : `${error.stage}: ${error.message.replace(/\s*\n\s*/g, ' ')}`;
+    return [dest, shown, String(revision), retry, lastError];
   });
   const table = [['FILE', 'STATE', 'REVISION', 'NEXT RETRY', 'LAST ERROR'], ...rows];
   const widths = table[0]!.map((_, column) => Math.max(...table.map((row) => row[column]!.length)));

@@ -73,7 +73,11 @@ async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: 
 }
 
 async function signalProcess(pidFile: string, signal: NodeJS.Signals): Promise<CommandResult> {
-  const text = (await readFile(pidFile, 'utf8')).trim().split('\n')[0]!;
+  const content = await readFile(pidFile, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+    throw new Error(`${pidFile} does not exist; start the service, or correct reload_pid_file`);
+  });
+  const text = content.trim().split('\n')[0]!;
   const pid = /^\d+$/.test(text) ? Number(text) : 0;
   // Process 0 would mean our own process group, and 1 is init.
   if (pid <= 1) throw new Error(`${pidFile} does not contain a valid process ID`);

@@ -50,6 +50,12 @@ describe('confirm_reload', () => {
     expect(table.includes('reload sent, not confirmed')).toBe(expected === false);
   });
 
+  it('keeps a multi-line error in one row of the status table', () => {
+    const error = { stage: 'reload', message: 'one\n  two' } as const;
+    const resource = { resource: 'x', dest: '/x', state: 'failed', revision: 1, error, nextRetryMs: 0 } as const;
+    expect(statusTable({ revision: 1, resources: [resource], files: [] }, 0)).toMatch(/reload: one two\n$/);
+  });
+
   it('does not trust the record of another version, and removes the record with its file', async (context) => {
     const once = (syncOnly = false) => shop.renderer({ syncOnly }).once(context.signal);
     const fields = 'for_each = "/app"\nreload_cmd = "true"\nconfirm_reload = "status"';

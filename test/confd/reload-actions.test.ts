@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -29,6 +29,8 @@ describe('a service is reloaded', () => {
       await writeFile(shop.out('pid'), '0\n');
       await shop.put({ '/app/a': '2' });
       await expect.poll(() => renderer.status()[0]?.error?.message).toContain('does not contain a valid process ID');
+      await rm(shop.out('pid'));
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('does not exist; start the service');
       await writeFile(shop.out('pid'), `${service.pid}\n`);
       await expect.poll(() => shop.lines('log')).toEqual(['1', '2']);
     } finally {
