@@ -137,13 +137,17 @@ export class Reloader {
     if (heldError !== undefined) return this.#fail(due, heldError);
     if (this.#mustWait(due)) return;
     const error = await this.#run(due);
-    if (error instanceof HarmfulReloadError) this.#hold.begin(contents, error, Date.now());
-    else this.#hold.clear();
     if (error === undefined) {
+      this.#hold.clear();
       for (const member of due) member.countReload();
       await this.#finish(due);
     } else if (await this.#rollBack(due, error)) this.#hold.clear();
-    else this.#fail(due, error);
+    else {
+      // A failed `haproxy -sf` takes the runtime socket with it, so later attempts cannot tell that HAProxy is running.
+      if (error instanceof HarmfulReloadError || this.#hold.endMs !== undefined)
+        this.#hold.begin(contents, error, Date.now());
+      this.#fail(due, error);
+    }
   }
 
   #fail(members: readonly Reloadable[], error: Error): void {

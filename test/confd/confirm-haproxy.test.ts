@@ -104,6 +104,18 @@ describe('confirm_reload = "haproxy"', () => {
     await expectApplied(renderer, 'string four', true);
   });
 
+  it('keeps retrying slowly if the failed reload has removed the socket, as one with -sf does', async () => {
+    await define('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET, CONFIRM);
+    const renderer = shop.start();
+    await expect.poll(() => shop.reloads, SOON).toHaveLength(1);
+    const slowMs = Date.now() + REFUSED_MIN_MS;
+    await change('two');
+    await expect
+      .poll(() => shop.reloads.length > 1 && renderer.status()[0]?.nextRetryMs, SOON)
+      .toSatisfy((atMs) => atMs >= slowMs);
+    expect(shop.reloads).toHaveLength(2);
+  });
+
   it('retries soon if HAProxy is not running', async () => {
     await define('reload_cmd = "false"', 'haproxy_socket = "OUT/absent.sock"', CONFIRM);
     shop.start();
