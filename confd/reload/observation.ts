@@ -8,8 +8,11 @@ export const QUOTED_LINES_MAX = 8;
 export const QUOTED_LINE_LENGTH_MAX = 400;
 
 export interface Verdict extends CommandResult {
-  /** The proxy keeps running with its previous files, and another attempt could interrupt its traffic. */
-  readonly isRetryHarmful?: boolean;
+  /**
+   * Set if the proxy keeps running with its previous files, and another attempt could interrupt its traffic. Resolves with
+   * true once someone else has restarted or reloaded the proxy.
+   */
+  readonly isReplaced?: (() => Promise<boolean>) | undefined;
 }
 
 /** Created before a reload action and called with its result. Resolves when the proxy has accepted or rejected the reload. */

@@ -7,43 +7,20 @@
 export const REFUSED_MIN_MS = 60_000;
 export const REFUSED_MAX_MS = 3_600_000;
 
-interface Refusal {
+export interface Refusal {
   readonly contents: string;
   readonly atMs: number;
   readonly pauseMs: number;
 }
 
 /** `earlier`: the refusal before this one, after which the service has loaded nothing else. */
-function refusal(contents: string, atMs: number, earlier: Refusal | undefined): Refusal {
+export function refusal(contents: string, atMs: number, earlier: Refusal | undefined): Refusal {
   const pauseMs = earlier === undefined ? REFUSED_MIN_MS : Math.min(earlier.pauseMs * 2, REFUSED_MAX_MS);
   return { contents, atMs, pauseMs };
 }
 
-function holds(refused: Refusal | undefined, contents: string, nowMs: number): boolean {
+export function holds(refused: Refusal | undefined, contents: string, nowMs: number): boolean {
   return refused?.contents === contents && nowMs < refused.atMs + refused.pauseMs;
-}
-
-/** Delays the next reload for files that stay on disk although the running service has not loaded them. */
-export class ReloadHold {
-  #last: (Refusal & { readonly error: Error }) | undefined;
-
-  get endMs(): number | undefined {
-    return this.#last && this.#last.atMs + this.#last.pauseMs;
-  }
-
-  begin(contents: string, error: Error, nowMs: number): void {
-    const earlier = this.#last?.contents === contents ? this.#last : undefined;
-    this.#last = { ...refusal(contents, nowMs, earlier), error };
-  }
-
-  clear(): void {
-    this.#last = undefined;
-  }
-
-  /** Returns the error of the last attempt if it is too early to try these files again. */
-  reason(contents: string, nowMs: number): Error | undefined {
-    return holds(this.#last, contents, nowMs) ? this.#last?.error : undefined;
-  }
 }
 
 export class Refusals {

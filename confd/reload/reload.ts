@@ -1,8 +1,8 @@
 /** Runs one reload: its action, its confirmation, then the probes of all affected resources. */
 
-import { type Command, commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
+import { type Command, commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { Verdict } from './observation.ts';
@@ -40,7 +40,15 @@ export interface ReloadPlan {
 }
 
 /** A failed reload that must not be repeated soon. */
-export class HarmfulReloadError extends Error {}
+export class HarmfulReloadError extends Error {
+  /** See {@link Verdict.isReplaced}. */
+  readonly isReplaced: () => Promise<boolean>;
+
+  constructor(message: string, isReplaced: () => Promise<boolean>) {
+    super(message);
+    this.isReplaced = isReplaced;
+  }
+}
 
 /** Delay between two attempts of a probe. */
 const PROBE_PAUSE_MS = 500;
@@ -68,8 +76,11 @@ export async function reload(
     log.info({ command: text }, 'waiting for the reload command to finish; send a second signal to terminate it'),
   );
   const result = await act(Math.max(...steps.map(({ timeoutMs }) => timeoutMs)));
-  const Failure = result.isRetryHarmful ? HarmfulReloadError : Error;
-  let error: Error | undefined = result.ok ? undefined : new Failure(failureText(text, shownResult(result, settings)));
+  let error: Error | undefined;
+  if (!result.ok) {
+    const message = failureText(text, shownResult(result, settings));
+    error = result.isReplaced === undefined ? new Error(message) : new HarmfulReloadError(message, result.isReplaced);
+  }
   const probes = new Map<string, ReloadSteps>();
   for (const step of steps) if (step.probeCommand !== undefined) probes.set(commandText(step.probeCommand), step);
   for (const { probeCommand, probeTimeoutMs } of probes.values()) {

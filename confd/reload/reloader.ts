@@ -6,9 +6,9 @@ import type { Logger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { observe } from './confirmation.ts';
 import type { Verdict } from './observation.ts';
-import { ReloadHold } from './refusals.ts';
-import { HarmfulReloadError, type ReloadSteps, reload } from './reload.ts';
+import { type ReloadSteps, reload } from './reload.ts';
 import { actionText, type ReloadAction, runAction } from './reload-action.ts';
+import { ReloadHold } from './reload-hold.ts';
 import type { Secrecy } from './shown-output.ts';
 import type { SupervisedChild } from './supervised-child.ts';
 import type { SupervisedChildren } from './supervised-children.ts';
@@ -65,7 +65,7 @@ export class Reloader {
   readonly #members: ReadonlySet<Reloadable>;
   /** Called when a reload that had to wait is due. */
   readonly #onDue: () => void;
-  readonly #hold = new ReloadHold();
+  readonly #hold = new ReloadHold(() => this.#onDue());
   #child: SupervisedChild | undefined;
   #failed = false;
   #lastMs = Number.NEGATIVE_INFINITY;
@@ -104,6 +104,7 @@ export class Reloader {
   /** Starts no further reload. Stops the child process, unless `leaveChild` is set. */
   async close(leaveChild: boolean): Promise<void> {
     clearTimeout(this.#timer);
+    this.#hold.clear();
     const { children } = this.#settings;
     if (this.#child !== undefined && leaveChild) children.leave(this.#child);
     else if (this.#child !== undefined) await children.stop(this.#child);
@@ -143,9 +144,7 @@ export class Reloader {
       await this.#finish(due);
     } else if (await this.#rollBack(due, error)) this.#hold.clear();
     else {
-      // A failed `haproxy -sf` takes the runtime socket with it, so later attempts cannot tell that HAProxy is running.
-      if (error instanceof HarmfulReloadError || this.#hold.endMs !== undefined)
-        this.#hold.begin(contents, error, Date.now());
+      this.#hold.fail(contents, error, Date.now());
       this.#fail(due, error);
     }
   }

@@ -104,6 +104,18 @@ describe('confirm_reload = "haproxy"', () => {
     await expectApplied(renderer, 'string four', true);
   });
 
+  it('retries a rejected file as soon as someone else has reloaded HAProxy', async () => {
+    const busy = await proxies.occupyPort();
+    await change('three', `bind 127.0.0.1:${busy.port}`);
+    await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
+    const renderer = shop.start();
+    await expect.poll(() => renderer.status()[0]?.error?.message, SOON).toContain('rejected');
+    busy.release();
+    await waitForWorker(shop.out('admin.sock'), SOON.timeout);
+    master.kill('SIGUSR2');
+    await expectApplied(renderer, 'string three', true);
+  });
+
   it('keeps retrying slowly if the failed reload has removed the socket, as one with -sf does', async () => {
     await define('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET, CONFIRM);
     const renderer = shop.start();

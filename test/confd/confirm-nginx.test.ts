@@ -153,6 +153,18 @@ describe('confirm_reload = "nginx"', () => {
     expect(shop.failures).toEqual([]);
   });
 
+  it('notices a quick rejection behind a command, even if the log is unreadable', async () => {
+    const { pid } = await startNginx('stderr');
+    await change('two', 'bad;');
+    await define(
+      `reload_cmd = "kill -HUP ${pid}"`,
+      'nginx_pid_file = "OUT/nginx.pid"',
+      'reload_cmd_timeout = "90s"',
+      CONFIRM,
+    );
+    await expectFailure(shop.start(), /nginx rejected/);
+  });
+
   it('rolls back a rejected file, and confirms the previous one', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM, 'rollback = true');

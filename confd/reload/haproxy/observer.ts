@@ -16,9 +16,9 @@ export async function observeHaproxy(
   // The master reports a failed reload on its standard error.
   const log = master === undefined ? undefined : await tailFile(`/proc/${master}/fd/2`);
   // While a new HAProxy tries to bind a busy port, the running one pauses all its listeners.
-  const isRetryHarmful = previous !== undefined;
+  const isReplaced = previous && (async () => !isSameWorker(previous, (await askWorker(socketPath)) ?? previous));
   return async (sent) => {
-    if (!sent.ok) return { ...sent, isRetryHarmful };
+    if (!sent.ok) return { ...sent, isReplaced };
     const errors = new LoggedErrors();
     let worker: Worker | undefined;
     for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await sleep(POLL_MS)) {
@@ -32,11 +32,11 @@ export async function observeHaproxy(
         if (!line.includes(` (${master}) : `)) continue;
         if (line.startsWith('[ALERT]')) errors.add(line.replace(/\s+\(\d+\) :/, ''));
         if (/Loading failure!|Failed to load worker/.test(line)) {
-          return { ...errors.failure('HAProxy rejected the reload'), isRetryHarmful };
+          return { ...errors.failure('HAProxy rejected the reload'), isReplaced };
         }
       }
     }
     const problem = worker === undefined ? `did not respond on ${socketPath}` : 'did not start a new worker';
-    return { ...errors.failure(`HAProxy ${problem} within ${timeoutMs / 1_000} s; see its log`), isRetryHarmful };
+    return { ...errors.failure(`HAProxy ${problem} within ${timeoutMs / 1_000} s; see its log`), isReplaced };
   };
 }

@@ -5,8 +5,8 @@
 import { sleep } from '../../../lib/host/wait.ts';
 import type { CommandResult } from '../../../lib/process/command.ts';
 import type { LogTail } from '../log-tail.ts';
-import type { Master, NginxProcesses } from './processes.ts';
 import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observation.ts';
+import type { Master, NginxProcesses } from './processes.ts';
 
 /** A master that has received the reload and then does nothing for this long has rejected it. */
 export const IDLE_MS_MAX = 3_000;
@@ -78,9 +78,12 @@ class WorkerChange {
   #isRejected = false;
   #wasBusy = false;
   #hasReacted = false;
+  /** The master as it was when it last reaped a retired worker, or else before the reload. */
+  #baseline: Master;
 
-  constructor({ workers }: Master, log: LogTail) {
-    this.#previous = workers;
+  constructor(master: Master, log: LogTail) {
+    this.#previous = master.workers;
+    this.#baseline = master;
     this.#log = log;
   }
 
@@ -95,7 +98,8 @@ class WorkerChange {
   }
 
   /** Returns undefined while the result is open. */
-  async judge({ isBusy, workers, retiring }: Master): Promise<CommandResult | undefined> {
+  async judge(master: Master): Promise<CommandResult | undefined> {
+    const { isBusy, workers, retiring } = master;
     const added = workers.filter((pid) => !this.#previous.includes(pid));
     this.#hasOverlapped ||=
       added.length > 0 && this.#previous.every((pid) => workers.includes(pid) || retiring.includes(pid));
@@ -103,6 +107,9 @@ class WorkerChange {
     this.#hasReacted ||= isBusy && this.#wasBusy;
     this.#wasBusy = isBusy;
     if (isBusy) return undefined;
+    // A rejection can be over between two polls, but the master has then woken up for no other visible reason.
+    if (retiring.length !== this.#baseline.retiring.length) this.#baseline = master;
+    this.#hasReacted ||= master.wakeups !== this.#baseline.wakeups;
     for (const line of await this.#log()) this.#note(line);
     const isReplaced = added.length > 0 && added.length === workers.length;
     if (isReplaced && this.#hasOverlapped) return CONFIRMED;

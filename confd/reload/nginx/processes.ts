@@ -24,6 +24,8 @@ export interface Master {
   readonly workers: readonly number[];
   /** Workers that only finish their open connections. */
   readonly retiring: readonly number[];
+  /** How often it has gone back to sleep. Unknown in a container. */
+  readonly wakeups?: number;
 }
 
 export interface NginxProcesses {
@@ -78,7 +80,8 @@ function readLocal(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): Ng
   const busy = isBusy(field('State'), [field('SigBlk'), field('ShdPnd')]);
   // Listed again, because the master may have started workers and become idle since the first list.
   const children = listProcesses().filter(({ parent }) => parent === master.pid);
-  return { master: describeMaster(master, busy, children.map(withTitle)), pids };
+  const wakeups = Number(field('voluntary_ctxt_switches')) || 0;
+  return { master: { ...describeMaster(master, busy, children.map(withTitle)), wakeups }, pids };
 }
 
 export async function readByPidFile(path: string): Promise<NginxProcesses> {

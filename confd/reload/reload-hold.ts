@@ -1,0 +1,51 @@
+/** Delays the next reload for files that stay on disk although the running service has not loaded them. */
+import { sleep } from '../../lib/host/wait.ts';
+import { holds, type Refusal, refusal } from './refusals.ts';
+import { HarmfulReloadError } from './reload.ts';
+
+/** Interval for checking whether someone else has restarted the service, which ends the hold. */
+const WATCH_MS = 1_000;
+
+export class ReloadHold {
+  readonly #onReplaced: () => void;
+  #last: (Refusal & { readonly error: Error }) | undefined;
+  #watch = new AbortController();
+
+  constructor(onReplaced: () => void) {
+    this.#onReplaced = onReplaced;
+  }
+
+  get endMs(): number | undefined {
+    return this.#last && this.#last.atMs + this.#last.pauseMs;
+  }
+
+  /** Reports a failed reload. It begins a hold if a retry is harmful, or extends the current hold. */
+  fail(contents: string, error: Error, nowMs: number): void {
+    // A failed `haproxy -sf` takes the runtime socket with it, so later attempts cannot tell that HAProxy is running.
+    if (!(error instanceof HarmfulReloadError) && this.#last === undefined) return;
+    const earlier = this.#last?.contents === contents ? this.#last : undefined;
+    this.#last = { ...refusal(contents, nowMs, earlier), error };
+    if (error instanceof HarmfulReloadError) void this.#endWhenReplaced(error);
+  }
+
+  clear(): void {
+    this.#last = undefined;
+    this.#watch.abort();
+  }
+
+  /** Returns the error of the last attempt if it is too early to try these files again. */
+  reason(contents: string, nowMs: number): Error | undefined {
+    return holds(this.#last, contents, nowMs) ? this.#last?.error : undefined;
+  }
+
+  async #endWhenReplaced({ isReplaced }: HarmfulReloadError): Promise<void> {
+    this.#watch.abort();
+    this.#watch = new AbortController();
+    const { signal } = this.#watch;
+    do await sleep(WATCH_MS, signal);
+    while (!signal.aborted && !(await isReplaced()));
+    if (signal.aborted) return;
+    this.clear();
+    this.#onReplaced();
+  }
+}
