@@ -40,7 +40,8 @@ export class HaproxyRuntime {
       await session.open();
       const worker = await readWorker(session);
       await this.#add(session, ofKind('add'));
-      await runSteps(session, [...ofKind('move').flatMap(moveSteps), ...ofKind('weigh').map(weightStep)]);
+      await runSteps(session, [...ofKind('move').map(addressStep), ...ofKind('weigh').map(weightStep)]);
+      await resetHealth(session, ofKind('move'));
       await verifyMoves(session, ofKind('move'));
       await this.#deleteDrained(session);
       await this.#remove(session, ofKind('remove'));
@@ -129,10 +130,19 @@ function addressStep({ id, server: { host, port } }: ServerChange): Step {
   };
 }
 
-/** The health of the old address says nothing about the new one. */
-function moveSteps(change: ServerChange): Step[] {
-  const { id, server } = change;
-  return [addressStep(change), ...(server.options.has('check') ? [silent(`set server ${id} health up`)] : [])];
+/**
+ * A failure at the old address says nothing about the new one. A server that leaves maintenance is up until its first
+ * failed check, as after a reload. `health up` would give it all of its `fall` checks.
+ */
+async function resetHealth(session: Session, moves: readonly ServerChange[]): Promise<void> {
+  for (const backend of new Set(moves.map((move) => move.backend))) {
+    const rows = await session.readTable(`show servers state ${backend.name}`);
+    const down = new Set(rows.filter((row) => row.srv_op_state === '0').map((row) => `${row.be_name}/${row.srv_name}`));
+    const commands = moves
+      .filter(({ id }) => down.has(id))
+      .flatMap(({ id }) => [`set server ${id} state maint`, `set server ${id} state ready`]);
+    await runSteps(session, commands.map(silent));
+  }
 }
 
 function weightStep({ id, server }: ServerChange): Step {

@@ -120,3 +120,15 @@ it('asks for a reload if too many removed servers still have connections', async
   const changes = plan(`global\nbackend web\n${servers.join('')}`, 'global\nbackend web\n');
   await expect(new HaproxyRuntime(join(directory, 'admin.sock')).apply(changes)).rejects.toThrow('more than 10000');
 });
+
+it('lets one failed check take a moved server down again, as after a reload', async (context) => {
+  const { address } = await startUpstream();
+  const options = 'check inter 1h rise 2 fall 5';
+  const { haproxy, change } = await start(context, `server a 127.0.0.1:1 ${options}`);
+  const readState = async () => (await haproxy.table('show servers state web'))[0]!;
+  await expect.poll(readState).toMatchObject({ srv_op_state: '0' });
+  await change(`server a ${address} ${options}`);
+  // A server is down once its health falls below `rise`.
+  expect(await readState()).toMatchObject({ srv_op_state: '2', srv_check_health: '2' });
+  expect(await haproxy.request('/')).toBe('a');
+});
