@@ -10,6 +10,8 @@ import { networkInterfaces } from 'node:os';
 
 /** Interval at which the host's addresses are listed again. */
 const RESCAN_MS = 2_000;
+/** nginx resolves all targets of an SRV response in one burst. Linux caps this at net.core.rmem_max. */
+const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024;
 /** Limit on the addresses with their own socket. */
 export const ADDRESSES_MAX = 256;
 
@@ -38,7 +40,11 @@ export async function listenUdp(
     sockets.delete(address);
   };
   const bind = async (address: string): Promise<void> => {
-    const socket = createSocket({ type: isIPv6(address) ? 'udp6' : 'udp4', reuseAddr: isWildcard });
+    const socket = createSocket({
+      type: isIPv6(address) ? 'udp6' : 'udp4',
+      reuseAddr: isWildcard,
+      recvBufferSize: RECEIVE_BUFFER_BYTES,
+    });
     sockets.set(address, socket);
     // A later error, such as an unreachable client, concerns one response only.
     socket.on('error', () => {});
