@@ -5,6 +5,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
+import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { SAME_REQUEST_MS } from '../host/stop-requests.ts';
 import { sleep } from '../host/wait.ts';
@@ -18,6 +19,11 @@ export function isInteractive(): boolean {
   const self = readProcess(process.pid);
   if (self === undefined || self.foregroundGroup !== self.group) return false;
   return isatty(0) || (isatty(2) && !fstatSync(0).isCharacterDevice());
+}
+
+/** An init process makes its child the foreground job, which would hide Ctrl-C from the wrapper. */
+export function takesOverTerminal(file: string): boolean {
+  return /^(?:tini(?:-static)?|docker-init|dumb-init|catatonit)$/.test(basename(file));
 }
 
 /** Takes the default action of a job control signal, so that the shell sees a stopped job. Returns once resumed. */

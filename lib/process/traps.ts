@@ -7,7 +7,9 @@ import { readArguments } from './process-table.ts';
 const SCRIPT_BYTES_MAX = 256 * 1024;
 const TRAP = /\btrap\s+(?:--\s+)?('[^']*'|"[^"]*"|[^\s;]+)((?:[ \t]+\w+)+)/g;
 /** An action that does nothing, or only logs. */
-const INERT_ACTION = /^(["']?)(?::|true|(?:echo|printf|logger)\b(?:[^;&|`(\n]|>&)*);?\1$/;
+const INERT_ACTION = /^(["']?)(?::|true|(?:echo|printf|logger)\b(?:[^;&|>`(\n]|>&)*);?\1$/;
+/** A loop around `wait` can forward the signal itself, after an inert trap has interrupted the wait. */
+const RELOAD_COMMAND = /\bkill\s+-(?:s\s+)?(?:SIG)?(?:HUP|USR[12]|WINCH|1|10|12)\b|\s-s\s+reload\b/i;
 /** A single `&` that is not part of a redirection. */
 const BACKGROUND_JOB = /(?<![&<>|])&(?![&>])/;
 
@@ -26,7 +28,8 @@ export function managesSignal(script: string, name: NodeJS.Signals): boolean {
   const actions = listActions(script, name);
   // The trap is set in a way or a file that we cannot read.
   if (actions.length === 0) return true;
-  return BACKGROUND_JOB.test(script) && !actions.every((action) => INERT_ACTION.test(action));
+  const acts = !actions.every((action) => INERT_ACTION.test(action)) || RELOAD_COMMAND.test(script.replace(TRAP, ''));
+  return acts && BACKGROUND_JOB.test(script);
 }
 
 function listActions(script: string, name: NodeJS.Signals): string[] {

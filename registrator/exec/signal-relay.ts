@@ -1,6 +1,7 @@
 /** Decides what each signal to the wrapper means for the wrapped command. */
 import { constants } from 'node:os';
 import type { Signals } from '../../lib/host/stop-requests.ts';
+import { readProcess } from '../../lib/process/process-table.ts';
 import type { Program } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { JOB_CONTROL_SIGNALS, type SharedTerminal, suspendSelf } from '../../lib/process/terminal.ts';
@@ -49,7 +50,15 @@ export class SignalRelay {
   #receive(name: NodeJS.Signals): void {
     const { terminal } = this.#options;
     if (terminal === undefined) this.#relay(name, false);
-    else this.#settled = this.#settled.then(async () => this.#relay(name, await terminal.wasSentToGroup(name)));
+    else
+      this.#settled = this.#settled.then(async () => this.#relay(name, await this.#hasReachedCommand(terminal, name)));
+  }
+
+  /** A command such as `timeout` moves to a group of its own, which the terminal does not signal. */
+  async #hasReachedCommand(terminal: SharedTerminal, name: NodeJS.Signals): Promise<boolean> {
+    const pid = this.#options.program()?.pid;
+    const hasLeft = pid !== undefined && readProcess(pid)?.group === pid;
+    return (await terminal.wasSentToGroup(name)) && !hasLeft;
   }
 
   #relay(name: NodeJS.Signals, wasSentToGroup: boolean): void {

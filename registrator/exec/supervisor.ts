@@ -10,7 +10,7 @@ import { collectOrphans } from '../../lib/process/orphans.ts';
 import type { Exit } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
-import { isInteractive, SharedTerminal } from '../../lib/process/terminal.ts';
+import { isInteractive, SharedTerminal, takesOverTerminal } from '../../lib/process/terminal.ts';
 import type { CommandConfig } from './command-config.ts';
 import { SignalRelay } from './signal-relay.ts';
 import { Stop } from './stop.ts';
@@ -208,10 +208,11 @@ export class Supervisor {
   }
 
   #relaySignals(): SignalRelay {
-    const { signals, registration, stdio } = this.#options;
+    const { command, signals, registration, stdio } = this.#options;
     const interactive = signals === process && stdio !== 'ignore' && isInteractive();
     // Ctrl-C must not reach a service before it has been drained.
-    if (interactive && registration === undefined && this.#scope !== 'group') this.#terminal = new SharedTerminal();
+    const isDetached = registration !== undefined || this.#scope === 'group' || takesOverTerminal(command[0]);
+    if (interactive && !isDetached) this.#terminal = new SharedTerminal();
     return new SignalRelay({
       signals,
       scope: this.#scope,

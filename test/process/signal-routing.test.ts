@@ -101,6 +101,8 @@ it.for([
   ["SERVER & trap 'kill -USR2 $!' HUP; while :; do wait; done", 'SIGUSR2'],
   ['reload() { kill -USR2 $!; }; trap reload 1; SERVER & while :; do wait; done', 'SIGUSR2'],
   ['for name in HUP; do trap "kill -USR2 \\$!" $name; done; SERVER & while :; do wait; done', 'SIGUSR2'],
+  ['trap : HUP; SERVER & while :; do wait; kill -USR2 $!; done', 'SIGUSR2'],
+  ["trap 'echo USR2 > $0.flag' HUP; SERVER & while :; do wait; kill -$(cat $0.flag) $!; done", 'SIGUSR2'],
   ["trap 'echo reloading >&2' HUP; SERVER & while :; do wait; done", 'SIGHUP'],
   ["trap 'note trapped' HUP; SERVER 2>&1 && true", 'SIGHUP'],
   ['true & trap : HUP; SERVER; true', 'SIGHUP'],

@@ -96,6 +96,16 @@ describe('in a terminal', () => {
     expect(log.events).toEqual(['start', 'SIGINT']);
   });
 
+  it('Ctrl-C reaches a command that has left the foreground group', async (context) => {
+    const { log, type, shows } = await openTerminal(context);
+    type(`wrap timeout 300 ${log.server().join(' ')}\n`);
+    await log.waitFor('start');
+    type('\x03');
+    await log.waitFor('exit');
+    await shows('[0] ');
+    expect(log.events[1]).toBe('SIGINT');
+  });
+
   it('signals that are sent only to the wrapper are still forwarded', async (context) => {
     const { log, type, shows, findWrapper } = await openTerminal(context);
     type(`wrap ${log.server('prefork').join(' ')}\n`);
