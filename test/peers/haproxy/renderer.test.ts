@@ -96,6 +96,8 @@ describe('HAProxy', () => {
     } finally {
       agent.destroy();
       for (const server of servers) server.close();
+      // Otherwise a reload that is still being confirmed would fail, and its rollback would start HAProxy again.
+      await shop.stop();
       for (const pid of shop.lines('pid')) execFileSync('/bin/sh', ['-c', `kill ${pid} || true`], { stdio: 'ignore' });
     }
   });
