@@ -3,14 +3,16 @@ import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { createLookup } from '../parts/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
-import { type Change, changesByPeople, readChangesBetween } from './changes.ts';
+import { readChangesBetween } from './change-details.ts';
+import { type Change, changesByPeople } from './changes.ts';
 import { differenceOf } from './differences.ts';
 import { isSoleCause } from './effects.ts';
 import { files, type RenderedFile } from './files.ts';
+import { keysRead } from './keys-read.ts';
 import { readHealthyAt } from './past-instances.ts';
 import { type Phrase, phrase, span } from './phrase.ts';
 import { type Problem, personOf } from './problems.ts';
-import { failures, keysRead } from './records.ts';
+import { failures } from './records.ts';
 import { findFailedRender } from './renders.ts';
 import { roots, type Service, services } from './services.ts';
 

@@ -7,7 +7,6 @@ import { isUserChange } from '../../model/authors.ts';
 import { isReport } from '../../model/prefixes.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
-import { readKey } from '../store/keys.ts';
 import { revision, watch } from '../store/live.ts';
 import { listReadable } from '../store/permissions.ts';
 import { rpc } from '../store/session.ts';
@@ -48,7 +47,7 @@ interface WireChange {
 /** Changes of one kind that are kept. */
 const KEPT_MAX = 100;
 /** Changes that one request reads, and requests to find enough of people. */
-const PAGE = 500;
+export const PAGE = 500;
 const PAGES_MAX = 4;
 /** Of later changes, each message has at most this number, and as many by people. */
 const NEWEST = 40;
@@ -108,31 +107,6 @@ export async function readChanges(
     cursor,
   });
   return { changes: (answer.changes ?? []).map(changeOf), next: answer.next ?? '' };
-}
-
-/** All changes from revision `first` to `last`, without reports; undefined if there are too many to read. */
-export async function readChangesBetween(
-  prefix: Bytes,
-  first: number,
-  last: number,
-  isKey = false,
-): Promise<Change[] | undefined> {
-  // The cursor is the position of a change, and the page begins just before it.
-  const { changes: found, next } = await readChanges(
-    prefix,
-    { limit: PAGE, from: first, cursor: `${last + 1}.0` },
-    isKey,
-  );
-  return next === '' ? found.filter(({ key }) => !isReport(key)) : undefined;
-}
-
-/** The value before a change, and after it; undefined: there was none. */
-export async function valuesOf({ key, revision: at, created, type }: Change): Promise<readonly (Bytes | undefined)[]> {
-  const [before, after] = await Promise.all([
-    created ? undefined : readKey(key, at - 1),
-    type === 'delete' ? undefined : readKey(key, at),
-  ]);
-  return [before?.pair?.value, after?.pair?.value];
 }
 
 async function readEarlier(prefix: Bytes): Promise<void> {

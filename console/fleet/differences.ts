@@ -3,7 +3,8 @@ import type { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { createLookup } from '../parts/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
-import { type Change, valuesOf } from './changes.ts';
+import { valuesOf } from './change-details.ts';
+import type { Change } from './changes.ts';
 import { compareValues, type ValueDifference } from './compare-values.ts';
 
 export type Difference = ValueDifference & {

@@ -1,7 +1,6 @@
 /** All current problems as sentences, the most serious first. */
 
 import { computed } from '@preact/signals';
-import { shell } from '../../core/util/shell-words.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
@@ -148,7 +147,6 @@ function nodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus
       ...(processes.some((process) => process.role === 'renderer' && process.state === state)
         ? [t('Its files may be out of date.')]
         : []),
-      t('If it was removed on purpose, run rosterctl node forget {name}.', { name: shell`${[name]}` }),
     ].join(' ');
     return { ...common, level: 'bad', title: plain(sentence), sentence: ended(sentence), why };
   }

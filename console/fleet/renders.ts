@@ -7,7 +7,8 @@ import { type PublishedTemplate, readPublished } from '../../model/renderer-repo
 import { createLookup } from '../parts/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
-import { type Change, readChanges, readChangesBetween } from './changes.ts';
+import { readChangesBetween } from './change-details.ts';
+import { type Change, readChanges } from './changes.ts';
 import { listKeys, type RenderedFile, readsBelow } from './files.ts';
 
 export interface Render {

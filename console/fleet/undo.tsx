@@ -10,7 +10,8 @@ import { deleteKey, saveKey } from '../store/save-key.ts';
 import { StoreError } from '../store/session.ts';
 import { t } from '../text/text.ts';
 import { when } from '../text/when.ts';
-import { type Change, valuesOf } from './changes.ts';
+import { valuesOf } from './change-details.ts';
+import type { Change } from './changes.ts';
 import { personOf } from './problems.ts';
 import type { UndoProps } from './undo-later.tsx';
 

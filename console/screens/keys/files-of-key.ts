@@ -1,7 +1,8 @@
 /** Who reads a key: files of renderers, and services that say so. */
 import { useEffect, useMemo } from 'preact/hooks';
 import { files, followFiles, type RenderedFile, readsBelow } from '../../fleet/files.ts';
-import { followRecords, keysRead } from '../../fleet/records.ts';
+import { keysRead } from '../../fleet/keys-read.ts';
+import { followRecords } from '../../fleet/records.ts';
 import { followServices, type Service, services } from '../../fleet/services.ts';
 import { type Bytes, toText } from '../../store/bytes.ts';
 import { language } from '../../text/text.ts';

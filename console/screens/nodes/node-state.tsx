@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import { shell } from '../../../core/util/shell-words.ts';
 import { minUnreachableSeconds } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { moment } from '../../fleet/phrase.ts';
@@ -9,11 +10,14 @@ import { readLease } from '../../store/leases.ts';
 import { count, list, t } from '../../text/text.ts';
 
 export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
-  const { state, stale, holds, hadInstances } = node;
+  const { name, state, stale, holds, hadInstances } = node;
   const since = findUnreachableSince(node);
   const details = [
     ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: moment(since) })]),
     ...(hadInstances === 0 ? [] : [count(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
+    ...(state === 'unreachable'
+      ? [t('If it was removed on purpose, run rosterctl node forget {name}.', { name: shell`${[name]}` })]
+      : []),
     ...(state === 'unknown' ? [t('No readable node record. Versions before 0.3.0 write none.')] : []),
     ...stale.map(describeStaleness),
     ...(holds.length === 0

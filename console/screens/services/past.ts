@@ -5,7 +5,8 @@
 import { useEffect, useState } from 'preact/hooks';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { OVERRIDES_PREFIX, type Override } from '../../../model/services/override.ts';
-import { type Change, changesByPeople, readChanges, valuesOf } from '../../fleet/changes.ts';
+import { valuesOf } from '../../fleet/change-details.ts';
+import { type Change, changesByPeople, readChanges } from '../../fleet/changes.ts';
 import { prefixes, type Service } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { readEffectiveOverride } from '../../store/overrides.ts';
