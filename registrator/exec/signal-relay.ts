@@ -9,9 +9,20 @@ import { JOB_CONTROL_SIGNALS, type SharedTerminal, suspendSelf } from '../../lib
 const STOP_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
 /** Signals that cannot be caught, that concern the wrapper itself, or that are aliases of others. */
 const NOT_RELAYED: readonly string[] = [
-  ...['SIGKILL', 'SIGSTOP'],
-  ...['SIGCHLD', 'SIGPIPE', 'SIGXFSZ', 'SIGSEGV', 'SIGBUS', 'SIGFPE', 'SIGILL', 'SIGTRAP', 'SIGSYS'],
-  ...['SIGIOT', 'SIGPOLL', 'SIGUNUSED'],
+  'SIGKILL',
+  'SIGSTOP',
+  'SIGCHLD',
+  'SIGPIPE',
+  'SIGXFSZ',
+  'SIGSEGV',
+  'SIGBUS',
+  'SIGFPE',
+  'SIGILL',
+  'SIGTRAP',
+  'SIGSYS',
+  'SIGIOT',
+  'SIGPOLL',
+  'SIGUNUSED',
 ];
 const RELAYED = Object.keys(constants.signals).filter((name) => !NOT_RELAYED.includes(name)) as NodeJS.Signals[];
 

@@ -10,9 +10,12 @@ async function addViewer(site: Site, flags: readonly string[] = []): Promise<voi
   const grants = ['read /services/api/', 'read /services/web', 'readwrite /services/web/', 'write /services/db/'];
   const lines = [
     ...['api', 'db', 'pay', 'web', 'web-admin'].map((service) => `put /services/${service}/a 10.0.0.7:80`),
-    ...['user add ann:pw', 'role add team', 'user grant-role ann team'],
+    'user add ann:pw',
+    'role add team',
+    'user grant-role ann team',
     ...grants.map((grant) => `role grant-permission --prefix team ${grant}`),
-    ...['user add root:pw', 'auth enable'],
+    'user add root:pw',
+    'auth enable',
   ];
   for (const line of lines) expect((await site.ctl([...flags, ...line.split(' ')])).code, line).toBe(0);
 }
@@ -37,8 +40,13 @@ it.skipIf(!hasOpenssl)('takes the name of the user from the client certificate',
   const [own, ann] = [authority.issue('server'), authority.issue('ann')];
   const ca = files.write('ca', authority.cert);
   const server = await startTlsServer(join(files.path, 'data'), [
-    ...['--cert-file', files.write('cert', own.cert), '--key-file', files.write('key', own.key)],
-    ...['--trusted-ca-file', ca, '--client-cert-auth'],
+    '--cert-file',
+    files.write('cert', own.cert),
+    '--key-file',
+    files.write('key', own.key),
+    '--trusted-ca-file',
+    ca,
+    '--client-cert-auth',
   ]);
   const site = new Site(`https://127.0.0.1:${server.port}`);
   onTestFinished(async () => {

@@ -26,8 +26,15 @@ let nginx: string;
 let port: number;
 
 const commandLine = (log = shop.out('error.log')): string[] => [
-  ...[nginx, '-p', shop.out(''), '-e', log, '-c', shop.out('nginx.conf')],
-  ...['-g', `daemon off; pid nginx.pid; error_log ${log};`],
+  nginx,
+  '-p',
+  shop.out(''),
+  '-e',
+  log,
+  '-c',
+  shop.out('nginx.conf'),
+  '-g',
+  `daemon off; pid nginx.pid; error_log ${log};`,
 ];
 const shellLine = (): string =>
   commandLine()

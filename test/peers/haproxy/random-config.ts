@@ -118,11 +118,28 @@ backend web ${this.#pick(['', 'from parent', 'from child'])} # the backend under
     const { checkPort, agentPort } = this.#environment;
     const verified = 'ssl verify required ca-file ca.pem verifyhost localhost';
     const common = [
-      ...['check', 'no-check', 'backup', 'no-backup', 'weight 100', 'maxconn 7 maxqueue 3', 'rise 1 fall 2'],
-      ...[`addr 127.0.0.1 port ${checkPort}`, 'observe layer4', 'init-addr none'],
-      ...['ssl verify none', verified, `${verified} crt client.pem`, 'no-ssl', 'check-ssl verify none'],
-      ...['sni str(localhost)', 'check-sni localhost', 'ssl-max-ver TLSv1.2 ciphers ECDHE-ECDSA-AES128-GCM-SHA256'],
-      ...['send-proxy', 'send-proxy-v2', 'pool-max-conn 3 pool-purge-delay 1s', 'no-agent-check'],
+      'check',
+      'no-check',
+      'backup',
+      'no-backup',
+      'weight 100',
+      'maxconn 7 maxqueue 3',
+      'rise 1 fall 2',
+      `addr 127.0.0.1 port ${checkPort}`,
+      'observe layer4',
+      'init-addr none',
+      'ssl verify none',
+      verified,
+      `${verified} crt client.pem`,
+      'no-ssl',
+      'check-ssl verify none',
+      'sni str(localhost)',
+      'check-sni localhost',
+      'ssl-max-ver TLSv1.2 ciphers ECDHE-ECDSA-AES128-GCM-SHA256',
+      'send-proxy',
+      'send-proxy-v2',
+      'pool-max-conn 3 pool-purge-delay 1s',
+      'no-agent-check',
       ...[1, 2].map(() => `agent-check agent-addr 127.0.0.1 agent-port ${agentPort}`),
     ];
     const unsupported = ['disabled', 'slowstart 1m', 'cookie one', 'no-check-ssl', 'no-send-proxy', 'sni "str(a)"'];
