@@ -60,10 +60,11 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
   const server = createServer((socket) => socket.on('error', () => {}).end()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   cleanups.push(() => server.close());
-  const services = join(folder, `services${++count}`);
+  const number = ++count;
+  const services = join(folder, `services${number}`);
   const { port } = server.address() as AddressInfo;
   await save(join(services, 'a.toml'), `[[service]]\nname = "${name}"\nid = "a"\nport = ${port}\n`);
-  const identity = ['--hostname', `host${count}`, '--ip', '127.0.0.1', '--allow-loopback', '--ttl', '3'];
+  const identity = ['--hostname', `host${number}`, '--ip', '127.0.0.1', '--allow-loopback', '--ttl', '3'];
   const start = () => run(main, 'registrator', [...identity, '--no-docker', '--files', services, ...flags]);
   return { agent: start(), start, server, file: join(services, 'a.toml') };
 }
