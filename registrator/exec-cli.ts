@@ -2,11 +2,12 @@
 import { hostname } from 'node:os';
 import { Command } from 'commander';
 import type { SignalScope } from '../lib/process/signal-routing.ts';
+import { addCheckFlags, type CheckFlags, readChecks } from './command/check-flags.ts';
 import {
   addConfigFlags,
   type ConfigFlags,
   killAfterOption,
-  openConfig,
+  openUpdater,
   signalScopeOption,
 } from './command/config-flags.ts';
 import {
@@ -19,19 +20,25 @@ import {
   UsageError,
 } from './command/context.ts';
 import { addStoreFlags, openStore, type StoreFlags, storeSettings } from './command/store-flags.ts';
+import { wholeNumber } from './command/values.ts';
+import { watchLocalHealth } from './exec/health.ts';
 import { Supervisor } from './exec/supervisor.ts';
 
 const HELP = `
 Forwards signals to the command and exits with its status, or with 125 if the
-configuration cannot be loaded. If the command fails during a canary, the
-release is rejected and the command restarts with the stable release.
+configuration cannot be loaded. After a change, instances restart in turn. If
+the command fails with the new values, it returns to the previous ones and the
+rollout halts. Without --port or a check, it is healthy while it runs.
 
 To also register the command as a service, use roster registrator exec --config.
 
 Example:
   $ roster exec --config /config/shared/ /config/web/ -- python3 app.py`;
 
-type Flags = ConfigFlags & StoreFlags & LogFlags & { killAfter?: number; signalScope: SignalScope };
+type Flags = ConfigFlags &
+  CheckFlags &
+  StoreFlags &
+  LogFlags & { port?: number; killAfter?: number; signalScope: SignalScope };
 
 /** Resolves with the exit status. */
 export async function runExecCli(argv: readonly string[], context: CliContext = {}): Promise<number> {
@@ -42,29 +49,41 @@ export async function runExecCli(argv: readonly string[], context: CliContext = 
     .passThroughOptions()
     .addHelpText('after', HELP);
   quiet(command, context);
-  addLogFlags(addStoreFlags(addConfigFlags(command, 'the hostname'), { redis: false }))
+  addConfigFlags(command, { instance: 'the hostname', group: 'the last prefix' });
+  addCheckFlags(command).option(
+    '--port <port>',
+    'the command is healthy only once it listens on this TCP port',
+    wholeNumber(1, 65_535),
+  );
+  addLogFlags(addStoreFlags(command, { redis: false }))
     .addOption(killAfterOption())
     .addOption(signalScopeOption());
   try {
     command.parse(argv, { from: 'user' });
-    return await run(command.args, command.opts<Flags>(), context);
+    return await run(command, context);
   } catch (error) {
     return reportUsageError(error, context);
   }
 }
 
-async function run([file, ...args]: readonly string[], flags: Flags, context: CliContext): Promise<number> {
+async function run(self: Command, context: CliContext): Promise<number> {
+  const [file, ...args] = self.args;
+  const flags = self.opts<Flags>();
   if (flags.config === undefined) throw new UsageError('--config is required');
   if (!file) throw new UsageError('missing command: put it after --, as in roster exec --config /config/web/ -- env');
+  const checks = readChecks(flags, self);
+  if (flags.port === undefined && (flags.checkGrpc || flags.checkHttp?.startsWith('/')))
+    throw new UsageError('--check-grpc, and --check-http with a path, require --port');
   const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;
   const log = makeLog(context, flags);
   const client = openStore(storeSettings(flags, env, log), 'exec');
   try {
-    const config = await openConfig(client, flags, { inherited: env, fixed: {}, defaultInstance: hostname() });
+    const updater = await openUpdater(client, flags, { inherited: env, fixed: {}, defaultInstance: hostname(), log });
     const command = [file, ...args] as const;
     return await new Supervisor({
       command,
-      config,
+      updater,
+      watchHealth: watchLocalHealth(flags.port, checks, log),
       killAfterMs: flags.killAfter,
       signalScope: flags.signalScope,
       log,

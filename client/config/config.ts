@@ -12,6 +12,7 @@ import { RangeRequest } from '../../core/wire/messages.ts';
 import { sleep, within } from '../../lib/host/wait.ts';
 import { isOption, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
+import type { Outcome } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../model/schemas/schema.ts';
@@ -63,6 +64,19 @@ const checkConfig = namesCheck<ConfigOptions<unknown>>({
   labels: 'data',
   secretKeyFile: 'call',
 });
+
+/** The outcome of one read of the configuration. */
+export interface Evaluation {
+  readonly keys: Snapshot;
+  /** False if the keys are invalid or rejected, so that the value is an earlier one. */
+  readonly isCurrent: boolean;
+  /** The prefixes whose canary the value includes. */
+  readonly canaries: readonly string[];
+  /** By prefix: the release that this instance should run. */
+  readonly releases: Readonly<Record<string, number>>;
+  /** Tells the store that this instance runs the value, or why it cannot. */
+  report(): void;
+}
 
 type Wait = (signal: AbortSignal) => Promise<void>;
 
@@ -168,9 +182,23 @@ export class Config<T = ConfigTree> extends Live<T> {
     }
   }
 
-  /** `report` tells the store which releases the current value belongs to. */
-  protected scheduleReport(report: () => void): void {
+  protected noteEvaluation({ report }: Evaluation): void {
     report();
+  }
+
+  /** For an instance that does not run the current value. */
+  protected reportOutcome(prefix: string, outcome: Outcome): void {
+    this.#releases?.report(prefix, outcome);
+  }
+
+  /** Whether the program restarts for every change, without regard to its other instances. */
+  protected get restartsAtOnce(): boolean {
+    return false;
+  }
+
+  /** Resolves when the read that gave the current value has been noted. */
+  protected get evaluated(): Promise<unknown> {
+    return this.#evaluation;
   }
 
   /** Like `close`, but waits until the reports are removed, so that the client can be closed next. */
@@ -197,13 +225,19 @@ export class Config<T = ConfigTree> extends Live<T> {
     for (const running of attempts.filter(({ length }) => length > 0)) {
       const loaded = await releases!.loadCanary(snapshot, running, signal);
       const error = loaded instanceof Error ? loaded : await this.tried(loaded);
-      if (error === undefined) return this.scheduleReport(releases!.settle(running, rejection, this.problem));
+      if (error === undefined) return this.#settle({ keys: snapshot, isCurrent: true, canaries: running }, rejection);
       rejection ??= error;
     }
     const { stable, reason } = this.#drift ?? {};
     if (stable !== undefined) releases?.startedWith(stable.runs);
-    await this.received(stable?.state ?? snapshot, () => this.#startEarlier(snapshot, signal));
-    if (releases !== undefined) this.scheduleReport(releases.settle([], rejection, reason ?? this.problem));
+    const isValid = await this.received(stable?.state ?? snapshot, () => this.#startEarlier(snapshot, signal));
+    this.#settle({ keys: snapshot, isCurrent: isValid && stable === undefined, canaries: [] }, rejection, reason);
+  }
+
+  /** `rejection`: why a canary is not in use. `keysError`: why the keys are not. */
+  #settle(used: Omit<Evaluation, 'releases' | 'report'>, rejection: Error | undefined, keysError = this.problem): void {
+    const report = this.#releases?.settle(used.canaries, rejection, keysError) ?? (() => {});
+    this.noteEvaluation({ ...used, releases: this.#releases?.listDue(used.canaries) ?? {}, report });
   }
 
   /** Keys that somebody has broken must not keep a program from starting: releases have values that have worked. */
@@ -219,7 +253,8 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (this.#instance === undefined) return undefined;
     // Most programs do not need it.
     const { ReleaseSubscription } = await import('./release-subscription.ts');
-    return new ReleaseSubscription(this.#client, this.#prefixes, this.#instance, this.#service);
+    const instance = { ...this.#instance, restartsAtOnce: this.restartsAtOnce };
+    return new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service);
   }
 
   protected async interpret(snapshot: Snapshot): Promise<T> {
@@ -316,7 +351,7 @@ function instanceOf({ instance, labels }: ConfigOptions<unknown>): Instance | un
 }
 
 /** Without the slash, `config/web` would include `config/website`. */
-function folderOf(prefix: string): string {
+export function folderOf(prefix: string): string {
   if (typeof prefix !== 'string') throw wrong('prefix', 'a string', prefix);
   return prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`;
 }

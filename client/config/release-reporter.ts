@@ -9,6 +9,7 @@ import {
   formatSubscriberKey,
   PROGRAMS_PREFIX,
   type Rejection,
+  type SubscriberReport,
 } from '../../model/releases/report.ts';
 import { isDenial } from '../denial.ts';
 import type { KeyCalls } from '../key-calls.ts';
@@ -18,12 +19,14 @@ import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 /** Instances that learn of a release together report it within this time. */
 const SPREAD_MS = 2_000;
 
+export type ReportingInstance = Instance & Pick<SubscriberReport, 'restartsAtOnce'>;
+
 /** One for each client and instance name. */
 const reports = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
 
 export class ReleaseReporter {
   readonly #client: KeyCalls;
-  readonly #instance: Instance;
+  readonly #instance: ReportingInstance;
   readonly #runs = new Map<string, number>();
   readonly #rejections = new Map<string, Rejection>();
   readonly #services = new Map<string, string | undefined>();
@@ -36,13 +39,13 @@ export class ReleaseReporter {
   #hasWarned = false;
   #due = false;
 
-  private constructor(client: KeyCalls, instance: Instance) {
+  private constructor(client: KeyCalls, instance: ReportingInstance) {
     this.#client = client;
     this.#instance = instance;
   }
 
   /** Must be closed as often as it was opened. */
-  static open(client: KeyCalls, instance: Instance): ReleaseReporter {
+  static open(client: KeyCalls, instance: ReportingInstance): ReleaseReporter {
     const known = reports.get(client) ?? new Map<string, ReleaseReporter>();
     reports.set(client, known);
     const report = known.get(instance.name) ?? new ReleaseReporter(client, instance);
@@ -98,7 +101,7 @@ export class ReleaseReporter {
 
   /** A prefix without releases needs no report. */
   #writeScoped(): void {
-    const { name, labels } = this.#instance;
+    const { name, labels, restartsAtOnce } = this.#instance;
     for (const [prefix, service] of this.#services) {
       const [runs, rejection] = [this.#runs.get(prefix) ?? 0, this.#rejections.get(prefix)];
       if (runs === 0 && !rejection?.release && !this.#scoped.has(prefix)) continue;
@@ -106,7 +109,7 @@ export class ReleaseReporter {
       const key =
         this.#scoped.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
       this.#scoped.set(prefix, key);
-      key.update({ runs, rejection, labels, node: hostname(), service });
+      key.update({ runs, rejection, labels, node: hostname(), service, restartsAtOnce: restartsAtOnce || undefined });
     }
   }
 

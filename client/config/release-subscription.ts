@@ -9,6 +9,7 @@ import {
   describeOutcome,
   loadCanaryChanges,
   loadRelease,
+  type Outcome,
 } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
@@ -21,7 +22,7 @@ import type { KeyCalls } from '../key-calls.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
 import { ClientStore } from '../model-store.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
-import { ReleaseReporter } from './release-reporter.ts';
+import { ReleaseReporter, type ReportingInstance } from './release-reporter.ts';
 
 interface LayerAssignment extends Assignment {
   readonly prefix: string;
@@ -51,7 +52,7 @@ export class ReleaseSubscription {
   #closed: Promise<void> | undefined;
   #startedWith: Fallback['runs'] | undefined;
 
-  constructor(client: KeyCalls, prefixes: readonly string[], instance: Instance, service: string | undefined) {
+  constructor(client: KeyCalls, prefixes: readonly string[], instance: ReportingInstance, service: string | undefined) {
     this.#service = service;
     this.#ranges = prefixes.map((prefix) => ({
       ...defaults(RangeRequest),
@@ -159,8 +160,19 @@ export class ReleaseSubscription {
     });
     this.#startedWith = undefined;
     return () => {
-      for (const [prefix, outcome] of outcomes) this.#reporter.update(prefix, outcome, this.#service);
+      for (const [prefix, outcome] of outcomes) this.report(prefix, outcome);
     };
+  }
+
+  /** By prefix. `running`: the canaries in use. */
+  listDue(running: readonly string[]): Record<string, number> {
+    const findDue = ({ prefix, stable, canary }: LayerAssignment): number =>
+      running.includes(prefix) ? canary! : stable;
+    return Object.fromEntries(this.#assignments.map((assignment) => [assignment.prefix, findDue(assignment)]));
+  }
+
+  report(prefix: string, outcome: Outcome): void {
+    this.#reporter.update(prefix, outcome, this.#service);
   }
 
   close(): Promise<void> {

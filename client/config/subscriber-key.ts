@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import type { SubscriberReport } from '../../model/releases/report.ts';
+import type { Member } from '../../model/rollouts/records.ts';
 import type { EtcdClient } from '../api.ts';
 import { isDenial } from '../denial.ts';
 import { KeptKeys } from '../presence/kept-keys.ts';
@@ -40,7 +41,7 @@ export class SubscriberKey extends KeptKeys {
     return isDenial(this.problem);
   }
 
-  update(report: Omit<SubscriberReport, 'process'>): void {
+  update(report: Omit<SubscriberReport, 'process'> & { readonly rollout?: Member }): void {
     const text = JSON.stringify({ ...report, process: PROCESS_ID });
     if (text === this.#text) return;
     this.#text = text;

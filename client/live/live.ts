@@ -145,18 +145,25 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     }
   }
 
-  /** `instead` is called if the first state is not valid, and may find another one to start with. */
-  protected async received(snapshot: Snapshot, instead?: () => Promise<void>): Promise<void> {
+  /** Returns false if the state is not valid. `instead` is then called for the first one, and may find another to start with. */
+  protected async received(snapshot: Snapshot, instead?: () => Promise<void>): Promise<boolean> {
+    let isValid = false;
     try {
       const value = await this.interpret(snapshot);
-      if (this.#stop.signal.aborted) return;
+      if (this.#stop.signal.aborted) return false;
+      isValid = true;
       this.#invalid = undefined;
       this.#show({ value, revision: snapshot.revision, source: 'store' });
-      if (this.isWorthSaving(value) || (await this.readSnapshot()) === undefined) await this.#file?.save(snapshot);
+      if (this.isWorthSaving(value) || (await this.readSnapshot()) === undefined) await this.saveSnapshot(snapshot);
     } catch (error) {
       if (this.#known === undefined) await instead?.();
       this.#fail(error as Error, 'invalid');
     }
+    return isValid;
+  }
+
+  protected async saveSnapshot(snapshot: Snapshot): Promise<void> {
+    await this.#file?.save(snapshot);
   }
 
   /** Resolves with undefined if there is no usable file. */

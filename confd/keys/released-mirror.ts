@@ -2,23 +2,24 @@
 import type { EtcdClient } from '../../client/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { aborted, within } from '../../lib/host/wait.ts';
+import type { Instance } from '../../model/releases/canary.ts';
 import type { KeySource, OpenKeys } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
 import { CanaryOverlay } from './releases.ts';
 
-/** `name` is the node name by which canaries select this renderer. */
+/** Canaries select this renderer by its node name or its labels. */
 export const openReleasedKeys =
-  (client: EtcdClient, name: string, hold?: MirrorOptions['hold']): OpenKeys =>
+  (client: EtcdClient, name: string, hold?: MirrorOptions['hold'], labels: Instance['labels'] = {}): OpenKeys =>
   (log, options) =>
-    new ReleasedMirror(client, log, { ...options, name, hold });
+    new ReleasedMirror(client, log, { ...options, instance: { name, labels }, hold });
 
 class ReleasedMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;
 
-  constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { name: string }) {
+  constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { instance: Instance }) {
     super(client, log, options);
-    this.releases = new CanaryOverlay(client, this, options.name, log);
+    this.releases = new CanaryOverlay(client, this, options.instance, log);
   }
 
   override setScopes(scopes: Iterable<string>): void {

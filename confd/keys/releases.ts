@@ -82,10 +82,10 @@ export class CanaryOverlay {
   /** Resolves once the assignments are known, or the store has denied access to them. */
   readonly known: Promise<void>;
 
-  constructor(client: EtcdClient, keys: ReplaceableKeys, name: string, log: Logger) {
+  constructor(client: EtcdClient, keys: ReplaceableKeys, instance: Instance, log: Logger) {
     this.#client = client;
     this.#keys = keys;
-    this.#instance = { name, labels: {} };
+    this.#instance = instance;
     this.#log = log;
     this.known = new Promise((resolve) => {
       this.#markKnown = () => {

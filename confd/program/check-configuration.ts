@@ -6,6 +6,7 @@
 import { readSecretKeys } from '../../client/sealed/key-file.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { literalOutsideKeys } from '../render/outside-keys.ts';
+import { findPacingConflict } from '../render/pacing.ts';
 import { loadResources, templateFolder } from '../resources/conf-folder.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import type { Settings } from './settings.ts';
@@ -25,7 +26,8 @@ export async function checkConfiguration(
     const { resources, errors, warnings: skipped } = await loadResources({ ...settings, environment, preview: true });
     notes.push(...skipped.map(({ file, message }) => `${file}: ${message}`));
     problems.push(...errors.map(({ message }) => message));
-    for (const { file, warnings, templates: all } of resources) {
+    for (const resource of resources) {
+      const { file, warnings, templates: all } = resource;
       notes.push(...warnings.map((warning) => `${file}: ${warning}`));
       for (const template of all) {
         const { src, engine } = template;
@@ -39,6 +41,8 @@ export async function checkConfiguration(
           problems.push(`${file}: ${messageOf(error)}`);
         }
       }
+      const conflict = findPacingConflict(resource, templates);
+      if (conflict !== undefined) problems.push(`${file}: ${conflict}`);
     }
   } catch (error) {
     problems.push(messageOf(error));

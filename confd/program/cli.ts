@@ -191,7 +191,14 @@ async function openPublisher({ settings, opened, log }: Session): Promise<Publis
     opened.store instanceof Client
       ? new NodeReporter(opened.store, { node: nodeName, role: 'renderer', identity, log })
       : undefined;
-  return new Publisher(opened.store, { node: nodeName, identity, withOutput: publish === 'output', reporter, log });
+  return new Publisher(opened.store, {
+    node: nodeName,
+    labels: settings.labels,
+    identity,
+    withOutput: publish === 'output',
+    reporter,
+    log,
+  });
 }
 
 /** Otherwise no successor takes over the node record, and the renderer would be listed as unreachable. */
@@ -267,6 +274,7 @@ function makeRenderer(
     keepStageFile: settings.keepStageFile,
     keyFile,
     services: opened.services,
+    rolloutStore: opened.store && !settings.onetime ? { client: opened.store, node: settings.nodeName } : undefined,
     timing: settings.wait ? { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs, leadingEdge: false } : {},
     children,
     accepted,

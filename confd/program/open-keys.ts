@@ -238,7 +238,7 @@ export async function openBackends(
     const { publish, onetime, noop, nodeName } = settings;
     const hold = holdOptions(settings, 'catalog.json');
     // Only a renderer that tells what it runs can try a release for others.
-    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold);
+    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold, settings.labels);
     return (log, options) => new Mirror(client, log, { ...options, hold });
   };
   const opened: OpenKeys[] = [];

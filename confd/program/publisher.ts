@@ -28,6 +28,8 @@ const STEADY_MS = 60_000;
 export interface PublisherOptions {
   /** Name of this host in the keys. */
   node: string;
+  /** For selecting canaries. */
+  labels?: Readonly<Record<string, string>>;
   /** Tells the renderers of one host apart. */
   identity?: string;
   /** Whether the outputs of the templates are published, too. */
@@ -60,7 +62,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     const watchPrefix = publishedKey(options.node, '');
     super(client, { ttlSeconds: LEASE_SECONDS }, { watchPrefix, allowWriteOnly: true, backoff });
     this.#options = options;
-    this.#subscribers = new SubscriberReports(client, options.node, options.identity ?? '');
+    this.#subscribers = new SubscriberReports(client, options.node, options.identity ?? '', options.labels ?? {});
     this.withOutput = options.withOutput;
     this.reporter = options.reporter;
     this.reporter?.addSources({ uses: () => listUsedServices([...this.#reports.values()]) });

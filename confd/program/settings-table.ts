@@ -76,9 +76,10 @@ const OPERATION = {
     bareValue: 'state',
   },
   'node-name': {
-    ...string('NAME', 'node name to publish template state under (default: the hostname)'),
+    ...string('NAME', 'node name for published status and rollouts (default: the hostname)'),
     key: 'node_name',
   },
+  label: { ...strings('KEY=VALUE', 'label for selecting canaries; repeatable'), key: 'labels' },
   'metrics-addr': { ...string('ADDRESS', 'alias for --listen'), key: 'metrics_addr', aliasOf: 'listen' },
   interval: {
     initial: 600_000,

@@ -69,6 +69,8 @@ export interface Settings {
   publish: 'none' | 'state' | 'output';
   /** Name of this host in the published keys. */
   nodeName: string;
+  /** For selecting canaries. */
+  labels: Readonly<Record<string, string>>;
   /** Where the renderer keeps the instances that it has seen. */
   stateDir: string;
   /** Undefined for the default. */
@@ -162,6 +164,16 @@ function readBackends({ values, given }: Flags): BackendKind[] {
   return backends.length === 0 ? ['etcd'] : backends;
 }
 
+/** Names are lowercased, as by the `exec` commands. */
+function readLabels({ values, given }: Flags): Settings['labels'] {
+  const pairs = values.label.map((text) => {
+    const at = text.indexOf('=');
+    if (at < 1) throw new UsageError(`${given.get('label')}: expected KEY=VALUE, not ${JSON.stringify(text)}`);
+    return [text.slice(0, at).toLowerCase(), text.slice(at + 1)] as const;
+  });
+  return Object.fromEntries(pairs);
+}
+
 function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]): string[] {
   const warnings: string[] = [];
   const warn = (name: string, reason: string) => warnings.push(`${given.get(name)} has no effect${reason}`);
@@ -172,7 +184,7 @@ function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]
   if (values.publish !== 'none') {
     if (!backends.includes('etcd')) warn('publish', ' without --backend etcdv3');
     if (values.onetime || values.stdout) warn('publish', ' with --onetime');
-  }
+  } else if (given.has('label')) warn('label', ' without --publish');
   return warnings;
 }
 
@@ -238,6 +250,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     allowedHosts: values['allow-host'],
     publish: values.publish,
     nodeName: values['node-name'] || hostname(),
+    labels: readLabels(flags),
     stateDir: values['state-dir'] || `${values.confdir}/.state`,
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
     holdProbes: !values['no-hold-probes'],

@@ -2,18 +2,20 @@
 import { createHash } from 'node:crypto';
 import type { EtcdClient } from '../../client/api.ts';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
-import { formatSubscriberKey, type Rejection } from '../../model/releases/report.ts';
+import { formatSubscriberKey, type Rejection, type SubscriberReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 
 export class SubscriberReports {
   readonly #client: EtcdClient;
   readonly #node: string;
   readonly #identity: string;
+  readonly #labels: SubscriberReport['labels'];
   /** By prefix. */
   readonly #keys = new Map<string, SubscriberKey>();
 
   /** `identity` tells the renderers of one node apart, and stays the same across restarts. */
-  constructor(client: EtcdClient, node: string, identity: string) {
+  constructor(client: EtcdClient, node: string, identity: string, labels: SubscriberReport['labels']) {
+    this.#labels = labels;
     this.#client = client;
     this.#node = node;
     this.#identity = createHash('sha256').update(identity).digest('hex').slice(0, 8);
@@ -41,7 +43,7 @@ export class SubscriberReports {
         this.#keys.get(prefix) ??
         new SubscriberKey(this.#client, formatSubscriberKey(prefix, this.#node, this.#identity));
       this.#keys.set(prefix, key);
-      key.update({ ...report, labels: {}, node: this.#node });
+      key.update({ ...report, labels: this.#labels, node: this.#node });
     }
   }
 

@@ -52,8 +52,10 @@ export interface ReloaderSettings extends Secrecy {
   /** Limits concurrent reloads. */
   reloadSlots: { run<T>(task: () => Promise<T>): Promise<T> };
   children: SupervisedChildren;
-  /** The child process of these resources has exited unexpectedly. */
-  onCrash(members: ReadonlySet<Reloadable>, outcome: string): void;
+  /** The child process of these resources has exited unexpectedly. `isEarly`: it failed to start. */
+  onCrash(members: ReadonlySet<Reloadable>, outcome: string, isEarly: boolean): void;
+  /** The child process has kept running since it was restarted after a crash. */
+  onRecovery(members: ReadonlySet<Reloadable>): void;
   /** Fires when the program was told to stop, which waits for a running reload. */
   stopping: AbortSignal | undefined;
 }
@@ -83,7 +85,8 @@ export class Reloader {
     this.#onDue = onDue;
     if (action?.kind !== 'child') return;
     this.#child = settings.children.take(action, settings.log);
-    this.#child.onCrash = (outcome) => settings.onCrash(members, outcome);
+    this.#child.onCrash = (outcome, isEarly) => settings.onCrash(members, outcome, isEarly);
+    this.#child.onRecovery = () => settings.onRecovery(members);
   }
 
   /** Whether the last reload has failed, and not because of the new files. */
@@ -94,6 +97,11 @@ export class Reloader {
   /** After a failed reload, the time before which it is not repeated for the same files, in milliseconds since 1970. */
   get heldUntilMs(): number | undefined {
     return this.#failed ? this.#hold.endMs : undefined;
+  }
+
+  /** False until the child process has been started. Any other service is assumed to run. */
+  get isServiceStarted(): boolean {
+    return this.#child?.started ?? true;
   }
 
   /** Called if the child process must not be started. */

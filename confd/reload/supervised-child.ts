@@ -4,7 +4,7 @@
  */
 import type { StdioOptions } from 'node:child_process';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep, withTimeout } from '../../lib/host/wait.ts';
 import { type Command, type CommandResult, commandText } from '../../lib/process/command.ts';
 import { exitText } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
@@ -32,7 +32,10 @@ export class SupervisedChild {
   readonly #signal: NodeJS.Signals | undefined;
   scope: SignalScope = 'program';
   log: Logger = silentLogger;
-  onCrash: (outcome: string) => void = () => {};
+  /** `isEarly`: within {@link RESTART_MAX_MS} of its start. */
+  onCrash: (outcome: string, isEarly: boolean) => void = () => {};
+  /** Called when a child that has crashed has been running for {@link RESTART_MAX_MS} again. */
+  onRecovery: () => void = () => {};
   /** Resolves when the children that this one may be replacing are gone. */
   predecessors: Promise<unknown> = Promise.resolve();
   #signaledMs = Number.NEGATIVE_INFINITY;
@@ -107,8 +110,11 @@ export class SupervisedChild {
     const { signal } = this.#restart;
     const isReload = performance.now() - this.#signaledMs < SIGNAL_EXIT_MS;
     this.#signaledMs = Number.NEGATIVE_INFINITY;
-    if (!isReload) this.onCrash(outcome);
+    if (!isReload) this.onCrash(outcome, ranMs <= RESTART_MAX_MS);
     await Promise.all([sleep(pauseMs, signal), previous.gone]);
-    if (!signal.aborted) this.#start();
+    if (signal.aborted) return;
+    const program = this.#start();
+    const hasEnded = await withTimeout(program.ended, RESTART_MAX_MS, signal);
+    if (hasEnded === undefined && !signal.aborted) this.onRecovery();
   }
 }

@@ -5,6 +5,7 @@ import { summaryOf } from '../keys/reads-summary.ts';
 import { actionText, fillAction, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { type KeptOutput, keptOutput, type OnDisk, type TargetHistory } from '../targets/target-history.ts';
+import type { Failure } from './failure-state.ts';
 import type { KeyIndex, KeyReader, UnitStatus } from './unit-types.ts';
 
 /** Limit on the length of a published error, which may quote the output of a command. */
@@ -35,18 +36,19 @@ export interface DescribedReloads {
   readonly retryAtMs: number | undefined;
 }
 
-/** `folder`: the one with the resource files. `readBy` knows what the targets have read. */
+/** `folder`: the one with the resource files. `readBy` knows what the targets have read. `rejection`: why the service does not run the files. */
 export function describeTemplate(
   template: DescribedTemplate,
   folder: string,
   reloads: DescribedReloads,
   readBy: KeyIndex,
+  rejection?: Failure,
 ): PublishedTemplate {
   const { file, index, src, dest, scopes, forEach } = template.resource;
   const units = [...template.units];
   const histories = units.map(({ history }) => history);
   const statuses = template.status();
-  const error = statuses.find((status) => status.error !== undefined)?.error;
+  const error = statuses.find((status) => status.error !== undefined)?.error ?? rejection;
   const isDone = statuses.every(({ state }) => state === 'in sync');
   const told = (pick: (history: TargetHistory) => KeptOutput | undefined) =>
     forEach === undefined ? histories[0] && pick(histories[0]) : joined(units, pick);

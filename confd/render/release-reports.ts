@@ -27,10 +27,11 @@ export class ReleaseReports {
     }
   }
 
-  /** Adds the release fields, which keep their values while a change is in progress. */
-  describe(template: PublishedTemplate, progress: Progress): PublishedTemplate {
+  /** Adds the release fields, which keep their values while a change is in progress. `running` corrects them. */
+  describe(template: PublishedTemplate, progress: Progress, running?: ReleaseReport['runs']): PublishedTemplate {
     const { resource } = template;
-    const before = this.#reports.get(resource) ?? { runs: {}, refuses: {} };
+    const last = this.#reports.get(resource) ?? { runs: {}, refuses: {} };
+    const before = { ...last, runs: running ?? last.runs };
     const report = progress === 'pending' ? before : this.#buildReport(template, progress, before);
     this.#reports.set(resource, report);
     return {

@@ -4,12 +4,12 @@
  * each other.
  */
 
-import type { KeySource } from '../keys/key-source.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
+import type { PacingSettings } from './pacing.ts';
 import type { ResourceSet } from './resource-set.ts';
 import type { Slots } from './slots.ts';
-import type { KeyIndex, UnitSettings } from './unit-types.ts';
+import type { KeyIndex } from './unit-types.ts';
 
 export interface Timing {
   /** A pass starts after `waitMinMs` without a change, and at the latest `waitMaxMs` after the first change. */
@@ -33,14 +33,11 @@ export const DEFAULT_TIMING: Timing = {
   patienceMs: 1_000,
 };
 
-export interface GroupSettings extends UnitSettings, ReloaderSettings {
-  mirror: KeySource;
+export interface GroupSettings extends PacingSettings, ReloaderSettings {
   index: KeyIndex;
   timing: Timing;
   /** Limits concurrent updates of files across all groups. */
   applySlots: Slots;
-  /** Called when the status of a member may have changed. */
-  onSettled(): void;
 }
 
 /** Limit on renders that are repeated because of new DNS names or services. */
@@ -88,6 +85,7 @@ export class ReloadGroup {
 
   add(member: ResourceSet): void {
     this.#members.add(member);
+    member.join({ rerun: () => this.runNow([member]), isServiceStarted: () => this.#reloader.isServiceStarted });
   }
 
   /** Resolves when the member no longer changes its files. A reload that is due stays marked on disk. */
@@ -97,7 +95,7 @@ export class ReloadGroup {
     this.#postponed.delete(member);
     member.leave(this.#settings.index);
     member.retire();
-    await this.#applying.get(member);
+    await Promise.all([member.pacing?.close(), this.#applying.get(member)]);
   }
 
   /** Called when a key or service of a member has changed. Starts or schedules a pass. */
@@ -154,7 +152,10 @@ export class ReloadGroup {
     for (const member of this.#members) member.retire();
     await this.#running;
     await Promise.all(this.#applying.values());
-    await this.#reloader.close(leaveChild);
+    await Promise.all([
+      this.#reloader.close(leaveChild),
+      ...Array.from(this.#members, ({ pacing }) => pacing?.close()),
+    ]);
     for (const member of this.#members) member.leave(this.#settings.index);
   }
 
@@ -232,6 +233,7 @@ export class ReloadGroup {
     }
     this.#collecting = false;
     await this.#reloader.reload();
+    for (const member of this.#members) if (!this.#applying.has(member)) member.pacing?.noteSettled(member.isCrashing);
   }
 
   /** Renders the members at one revision. Returns those that were rendered. */
@@ -275,7 +277,8 @@ export class ReloadGroup {
       const postponed = this.#postponed.delete(member);
       if (postponed) this.#dirty.add(member);
       // The pass has already reloaded without this member, so it needs another one.
-      if (postponed || (!this.#collecting && this.#members.has(member) && member.dueFiles.length > 0)) this.#kick();
+      const needsPass = member.dueFiles.length > 0 || member.pacing !== undefined;
+      if (postponed || (!this.#collecting && this.#members.has(member) && needsPass)) this.#kick();
       else if (this.#running === undefined) this.#planRetry();
     });
     this.#applying.set(member, work);

@@ -204,6 +204,11 @@ export class RenderUnit implements KeyReader {
     return { output, file, isWritten: false };
   }
 
+  /** Called instead of {@link stage} while the output waits for its turn. */
+  hold(): void {
+    if (this.wanted.output !== undefined && !this.state.isDue) this.#failures.clear();
+  }
+
   /** Replaces the target. If that fails, {@link drop} must follow. */
   async write(step: Step): Promise<void> {
     await this.file.write(step.file);

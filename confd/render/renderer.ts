@@ -37,6 +37,7 @@ import { StaleStages } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
 import { AppliedServices } from './applied-services.ts';
+import type { RolloutStore } from './pacing.ts';
 import { withFileErrors } from './publication.ts';
 import { type Progress, ReleaseReports } from './release-reports.ts';
 import { DEFAULT_TIMING, type GroupSettings, ReloadGroup, type Timing } from './reload-group.ts';
@@ -68,6 +69,8 @@ export interface RendererOptions {
   keyFile?: SecretKeyFile | undefined;
   /** The store behind `service` and `services`. By default, the origin of the keys if that is a client. */
   services?: ServiceOrigin | undefined;
+  /** Where resources with `max_parallel` take turns. Without it, they reload at once. */
+  rolloutStore?: RolloutStore | undefined;
   timing?: Partial<Timing>;
   hooks?: RendererHooks;
   /** Called when `run` has rendered every resource once or failed to. */
@@ -115,6 +118,8 @@ export class Renderer {
   readonly #index = new DependencyIndex<KeyReader>();
   /** By the id of the resource. */
   readonly #sets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
+  /** Those of `#sets` that take turns. */
+  readonly #paced = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
   readonly #groups = new Map<string, ReloadGroup>();
   readonly #applySlots = new Slots(APPLY_CONCURRENCY_MAX);
   readonly #reloadSlots = new Slots(RELOAD_CONCURRENCY_MAX);
@@ -216,7 +221,8 @@ export class Renderer {
   }
 
   async #firstRenders(signal: AbortSignal): Promise<void> {
-    const isWaiting = ({ set }: { set: ResourceSet }) => set.status().some(({ state }) => state === 'waiting');
+    const isWaiting = ({ set }: { set: ResourceSet }) =>
+      !set.pacing?.isHolding && set.status().some(({ state }) => state === 'waiting');
     // The last resources finish last, so a search from the end stops at once.
     while (!signal.aborted && [...this.#sets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
@@ -232,9 +238,11 @@ export class Renderer {
   /** Describes every template for `--publish`. */
   #describe(): PublishedTemplate[] {
     const folder = resourceFolder(this.#options.confDir);
-    const templates = this.#eachTemplate().map(([template, progress]) => {
-      return this.#reports?.describe(template, progress) ?? template;
-    });
+    const templates = [...this.#sets.values()].flatMap((entry) =>
+      this.#eachTemplate([entry]).map(
+        ([template, progress]) => this.#reports?.describe(template, progress, findRunning(entry.set)) ?? template,
+      ),
+    );
     return withFileErrors(templates, folder, this.#definitionErrors);
   }
 
@@ -243,8 +251,9 @@ export class Renderer {
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
       return set.describe(folder, group.retryAtMs, this.#index).map((template): [PublishedTemplate, Progress] => {
-        if (isSettled && set.failed) return [template, 'failed'];
-        return [template, isSettled && template.state !== 'waiting' ? 'done' : 'pending'];
+        if (isSettled && (set.failed || set.rejection !== undefined)) return [template, 'failed'];
+        const isWaiting = template.state === 'waiting' || set.pacing?.isHolding || set.pacing?.isVerifying;
+        return [template, isSettled && !isWaiting ? 'done' : 'pending'];
       });
     });
   }
@@ -256,13 +265,22 @@ export class Renderer {
     this.#publish();
   }
 
-  #crashed(members: ReadonlySet<object>, outcome: string): void {
-    for (const [template, progress] of this.#eachTemplate(
-      [...this.#sets.values()].filter(({ set }) => members.has(set)),
-    )) {
+  #findSets(members: ReadonlySet<object>): { set: ResourceSet; group: ReloadGroup }[] {
+    return [...this.#sets.values()].filter(({ set }) => members.has(set));
+  }
+
+  #crashed(members: ReadonlySet<object>, outcome: string, isEarly: boolean): void {
+    for (const [template, progress] of this.#eachTemplate(this.#findSets(members))) {
       // While a change is pending, the child still has the previous files.
       if (progress === 'done') this.#reports?.judge({ ...template, error: `exec_cmd exited: ${outcome}` }, 'failed');
     }
+    for (const { set } of this.#findSets(members)) set.noteCrash(outcome, isEarly);
+    this.#publish();
+  }
+
+  #recovered(members: ReadonlySet<object>): void {
+    for (const { set } of this.#findSets(members)) set.noteRecovery();
+    this.#publish();
   }
 
   #publish(): void {
@@ -322,7 +340,10 @@ export class Renderer {
     if (this.#options.publisher !== undefined) this.#applied = new AppliedServices(mirror.tree, this.#catalog);
     if (mirror.releases !== undefined) {
       this.#reports = new ReleaseReports(mirror.releases);
-      mirror.releases.onChange(() => this.#settled());
+      mirror.releases.onChange(() => {
+        for (const { set, group } of this.#paced.values()) group.schedule(set);
+        this.#settled();
+      });
     }
     return mirror;
   }
@@ -348,6 +369,7 @@ export class Renderer {
         concerned.add(reader.resourceId);
       }
     }
+    for (const [id, { set }] of this.#paced) if (changes.some(({ key }) => set.pacing?.covers(key))) concerned.add(id);
     this.#log.debug({ revision, keys: changes.length, resources: concerned.size }, 'keys changed');
     for (const id of concerned) {
       const { set, group } = this.#sets.get(id) ?? {};
@@ -417,6 +439,7 @@ export class Renderer {
       const { file } = set.resource;
       if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
       this.#sets.delete(id);
+      this.#paced.delete(id);
       leaving.push(group.remove(set));
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
@@ -461,6 +484,7 @@ export class Renderer {
     group.add(set);
     const entry = { set, group };
     this.#sets.set(resource.id, entry);
+    if (set.pacing !== undefined) this.#paced.set(resource.id, entry);
     return entry;
   }
 
@@ -488,7 +512,9 @@ export class Renderer {
       children: this.#children,
       stopping: this.#options.stopping,
       onSettled: () => this.#settled(),
-      onCrash: (members, outcome) => this.#crashed(members, outcome),
+      onCrash: (members, outcome, isEarly) => this.#crashed(members, outcome, isEarly),
+      onRecovery: (members) => this.#recovered(members),
+      rolloutStore: this.#options.rolloutStore,
     };
   }
 
@@ -496,4 +522,10 @@ export class Renderer {
     await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#closing]);
     if (this.#options.children === undefined) await this.#children.stopLeft();
   }
+}
+
+/** The releases that the service runs after it has failed with those of the last render. */
+function findRunning({ isCrashing, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
+  if (isCrashing) return {};
+  return pacing?.failure && pacing.releases;
 }

@@ -17,16 +17,19 @@ import { type Resource, readableScopes } from '../resources/template-resource.ts
 import { CheckError } from '../targets/file-check.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
+import type { Failure } from './failure-state.ts';
 import { type ChangeRules, changeFiles, wantAccepted } from './file-change.ts';
+import { findPacingConflict, Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
 import type { Slots } from './slots.ts';
 import { TemplateTargets } from './template-targets.ts';
-import type { KeyIndex, UnitSettings, UnitStatus } from './unit-types.ts';
+import type { KeyIndex, UnitStatus } from './unit-types.ts';
 
 export class ResourceSet implements Reloadable {
   readonly resource: Resource;
-  readonly #settings: UnitSettings;
+  readonly #settings: PacingSettings;
+  readonly #cache: TemplateCache;
   readonly #targets: readonly TemplateTargets[];
   readonly #retired = new AbortController();
   #isChanging = false;
@@ -39,9 +42,13 @@ export class ResourceSet implements Reloadable {
   #isRefused = false;
   /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
   #haproxy: HaproxyRuntime | undefined;
+  #pacing: Pacing | undefined;
+  /** Set while the child process keeps exiting soon after its start. */
+  #crash: Failure | undefined;
 
-  constructor(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates, settings: UnitSettings) {
+  constructor(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates, settings: PacingSettings) {
     this.resource = resource;
+    this.#cache = templates;
     this.#settings = settings;
     const acts = !settings.syncOnly && !settings.noop;
     const reloads = acts && resource.reload.action !== undefined;
@@ -60,6 +67,42 @@ export class ResourceSet implements Reloadable {
       (template) => new TemplateTargets(resource.id, template, duties, settings, templates, accepted),
     );
     this.#trackHaproxy();
+  }
+
+  /** Undefined unless the resource takes turns. */
+  get pacing(): Pacing | undefined {
+    return this.#pacing;
+  }
+
+  /** Why the service does not run the last render, although nothing is left to retry. */
+  get rejection(): Failure | undefined {
+    return this.#pacing?.failure ?? this.#crash;
+  }
+
+  get isCrashing(): boolean {
+    return this.#crash !== undefined;
+  }
+
+  /** Called when the resource joins its reload group. */
+  join(host: PacingHost): void {
+    const { rolloutStore, noop, syncOnly, log } = this.#settings;
+    if (this.resource.rollout === undefined || noop || syncOnly) return;
+    if (rolloutStore !== undefined) this.#pacing = new Pacing(this.resource, this.#units, this.#settings, host);
+    else
+      log.warn({ file: this.resource.file }, 'max_parallel has no effect with --onetime or without the etcd backend');
+  }
+
+  /** The child process has exited. `isEarly`: it failed to start. */
+  noteCrash(outcome: string, isEarly: boolean): void {
+    const cause = { stage: 'reload', message: `exec_cmd exited: ${outcome}` } as const;
+    if (isEarly) this.#crash = cause;
+    this.#pacing?.noteFailure(`exited (${outcome})`, cause);
+  }
+
+  /** The child process has kept running since its last crash. */
+  noteRecovery(): void {
+    this.#crash = undefined;
+    this.#pacing?.noteSettled(false);
   }
 
   get scopes(): string[] {
@@ -148,7 +191,10 @@ export class ResourceSet implements Reloadable {
   }
 
   status(): UnitStatus[] {
-    return this.#targets.flatMap((targets) => targets.status());
+    const statuses = this.#targets.flatMap((targets) => targets.status());
+    if (this.#pacing === undefined) return statuses;
+    const { status: rollout, failure } = this.#pacing;
+    return statuses.map((status) => ({ ...status, rollout, ...(failure && { state: 'failed', error: failure }) }));
   }
 
   /** Describes each template for `--publish`. `folder`: the one with the resource files. */
@@ -156,7 +202,7 @@ export class ResourceSet implements Reloadable {
     const { action } = this.resource.reload;
     const { isConfirmed } = this;
     const reloads = { action, isConfirmed, count: this.#reloads, lastMs: this.#reloadedAtMs, retryAtMs };
-    return this.#targets.map((targets) => describeTemplate(targets, folder, reloads, index));
+    return this.#targets.map((targets) => describeTemplate(targets, folder, reloads, index, this.rejection));
   }
 
   /** Forces a new render and a comparison with the disk. */
@@ -179,9 +225,17 @@ export class ResourceSet implements Reloadable {
   }
 
   render(tree: KeyTree, revision: number, index: KeyIndex): void {
+    // An offer needs the output of every file.
+    if (this.#pacing !== undefined) this.force();
     for (const targets of this.#targets) targets.render(tree, revision, index);
     this.#renderAccepted(tree, revision, index);
     for (const targets of this.#targets) targets.guard(tree);
+    const conflict = findPacingConflict(this.resource, this.#cache);
+    if (conflict !== undefined) for (const unit of this.#units) unit.fail('guard', new Error(conflict));
+    this.#pacing?.offer(
+      revision,
+      this.resource.templates.flatMap(({ src }) => this.#cache.textsOf(src)),
+    );
   }
 
   /** Renders with the accepted versions of templates where the newest ones are broken. */
@@ -209,7 +263,7 @@ export class ResourceSet implements Reloadable {
   }
 
   async #apply(slots: Slots): Promise<void> {
-    if (this.#mustWait()) return;
+    if (this.#pacing === undefined ? this.#mustWait() : !(await this.#pacing.admit())) return;
     for (const targets of this.#targets) if (!(await targets.saveNames())) return;
     const rules = { signal: this.#retired.signal, check: (steps: readonly Step[]) => this.#check(steps) };
     if (this.resource.together) {
@@ -291,6 +345,7 @@ export class ResourceSet implements Reloadable {
 
   countReload(): void {
     this.#reloads++;
+    this.#crash = undefined;
     this.#reloadedAtMs = Date.now();
   }
 
@@ -305,6 +360,8 @@ export class ResourceSet implements Reloadable {
 
   /** Restores the previous files, if the resource asks for it or if new versions of templates have made the present ones. */
   async restore(): Promise<boolean> {
+    // The rollout brings back the previous files itself.
+    if (this.#pacing !== undefined) return false;
     const due = this.#dueUnits;
     this.#restoredTemplates = due.some((unit) => unit.isByNewTemplate);
     const isWorthIt = this.#restoredTemplates && !this.#refusals.isServiceToBlame(this.#contents);

@@ -1,5 +1,6 @@
 /** What a target (render-unit.ts) is told, and what it tells. */
 
+import type { MemberState } from '../../model/rollouts/records.ts';
 import type { RendererHooks } from '../events.ts';
 import type { DependencyIndex } from '../keys/dependency-index.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
@@ -43,4 +44,6 @@ export interface UnitStatus {
   error: Failure | undefined;
   /** Whether the service was confirmed to use the file. Set while the file is in sync, if it has a reload method. */
   reloadConfirmed?: boolean;
+  /** With `max_parallel`: this host's state in the rollout. */
+  rollout?: MemberState | undefined;
 }

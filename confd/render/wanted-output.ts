@@ -105,6 +105,12 @@ export class WantedOutput {
     this.isStale = true;
   }
 
+  /** Wants an output that a rollout has chosen. The rollout also decides what to do if it is refused. */
+  pin(output: Output): void {
+    this.#output = { ...output, accepted: undefined };
+    this.#onVersion(output.version);
+  }
+
   /** Called when the output is in use. */
   finish(): void {
     const { stage, error } = this.#output?.insteadOf ?? {};

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
+import { PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
 import { groupId, userId } from './owner.ts';
 
 /** Limit on the number of backups. */
@@ -52,6 +53,13 @@ const backup = z
     message: `must be true, false or a number up to ${BACKUPS_MAX}`,
   });
 
+const parallelism = z.union([z.string(), z.number()]).transform((value, context) => {
+  const parsed = parseParallelism(value);
+  if (parsed !== undefined) return parsed;
+  context.addIssue({ code: 'custom', message: `must be ${PARALLELISM_SYNTAX}` });
+  return z.NEVER;
+});
+
 const signal = z.string().transform((text, context) => {
   const name = `SIG${text.toUpperCase().replace(/^SIG/, '')}`;
   if (Object.hasOwn(constants.signals, name)) return name as NodeJS.Signals;
@@ -79,6 +87,9 @@ const reloadFields = {
   probe_cmd: laterCommand.optional(),
   probe_cmd_timeout: duration.optional(),
   rollback: z.boolean().optional(),
+  max_parallel: parallelism.optional(),
+  min_healthy: duration.optional(),
+  rollout_group: z.string().min(1).optional(),
 };
 export const RELOAD_FIELDS = Object.keys(reloadFields);
 

@@ -13,6 +13,7 @@ import type { ReloadSteps } from '../reload/reload.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import type { Engine } from '../templates/engine-choice.ts';
 import { hasPlaceholder, RELOAD_FIELDS, Shared, type SharedFields, Template } from './resource-fields.ts';
+import { type RolloutSettings, readRollout } from './rollout-fields.ts';
 
 /** An invalid resource file. */
 export class ResourceError extends Error {
@@ -80,6 +81,8 @@ export interface Resource {
   readonly checkCommand: Command | undefined;
   readonly checkTimeoutMs: number;
   readonly reload: ReloadSteps;
+  /** Set if hosts change the files in turn. */
+  readonly rollout: RolloutSettings | undefined;
   /** Fields that have no effect, one sentence each. */
   readonly warnings: readonly string[];
 }
@@ -239,6 +242,7 @@ class ResourceFile {
             checkCommand: undefined,
             checkTimeoutMs: 0,
             reload: this.#reloadOf(own, [resource]),
+            rollout: readRollout(own, [resource], warnings),
             warnings: index === 0 ? warnings : [],
           };
         }),
@@ -262,6 +266,7 @@ class ResourceFile {
         checkCommand: shared.check_cmd,
         checkTimeoutMs: shared.check_cmd_timeout ?? 30_000,
         reload: this.#at('', () => this.#reloadOf(shared, resources)),
+        rollout: this.#at('', () => readRollout(shared, resources, warnings)),
         warnings,
       },
     ];

@@ -37,6 +37,8 @@ export interface SubscriberReport {
   readonly node: string;
   /** The service whose health checks cover the instance. */
   readonly service?: string | undefined;
+  /** Set if the instance has turned off rolling restarts. */
+  readonly restartsAtOnce?: boolean | undefined;
 }
 
 export function formatSubscriberKey(prefix: string, name: string, identity?: string): string {

@@ -26,6 +26,7 @@ export interface Reporter {
   readonly leaseId: bigint;
   readonly node?: string | undefined;
   readonly service?: string | undefined;
+  readonly restartsAtOnce?: boolean;
 }
 
 /** From an application, a renderer, or one of its templates. */
@@ -51,11 +52,12 @@ export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): I
   const text = decodeUtf8(value) ?? '';
   const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScoped(path, text) : parseShared(path, text);
   if (report === undefined) return undefined;
-  const { process = leaseId.toString(16), node, service, ...rest } = report;
-  return { ...rest, entry: { key, modRevision }, reporter: { key, process, leaseId, node, service } };
+  const { process = leaseId.toString(16), node, service, restartsAtOnce, ...rest } = report;
+  const reporter = { key, process, leaseId, node, service, ...(restartsAtOnce && { restartsAtOnce }) };
+  return { ...rest, entry: { key, modRevision }, reporter };
 }
 
-type Content = Instance & ReleaseReport & Partial<Pick<Reporter, 'process' | 'node' | 'service'>>;
+type Content = Instance & ReleaseReport & Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce'>>;
 
 function parseScoped(path: string, text: string): Content | undefined {
   const report = parseSubscriberReport(text);
@@ -65,7 +67,16 @@ function parseScoped(path: string, text: string): Content | undefined {
   const prefix = path.slice(SUBSCRIBERS_PREFIX.length, end);
   const name = decodeName(path.slice(end).replace(/@.*/s, ''));
   const refuses = rejection === undefined ? {} : { [prefix]: rejection };
-  return { name, labels, runs: { [prefix]: runs }, refuses, process, node, service };
+  return {
+    name,
+    labels,
+    runs: { [prefix]: runs },
+    refuses,
+    process,
+    node,
+    service,
+    restartsAtOnce: report.restartsAtOnce === true,
+  };
 }
 
 function parseShared(path: string, text: string): Content | undefined {

@@ -2,15 +2,27 @@
 import { constants } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { KeyCalls } from '../../client/key-calls.ts';
+import { formatDuration } from '../../lib/flags/duration.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
-import type { ChangeAction, CommandConfig, CommandConfigSettings } from '../exec/command-config.ts';
+import {
+  DEFAULT_POLICY,
+  isUnlimited,
+  PARALLELISM_SYNTAX,
+  type Parallelism,
+  parseParallelism,
+  type RolloutPolicy,
+} from '../../model/rollouts/policy.ts';
+import type { ChangeAction, CommandConfigSettings } from '../exec/command-config.ts';
 import type { EnvironmentRules } from '../exec/environment.ts';
+import { Updater } from '../exec/updater.ts';
 import { UsageError } from './context.ts';
 import { asUsageError } from './store-flags.ts';
 import { attribute, duration, each, keyPart } from './values.ts';
 
 const GROUP = 'Configuration:';
+const ROLLOUT_GROUP = 'Rolling restarts:';
 
 export interface ConfigFlags extends EnvironmentRules {
   config?: string[];
@@ -20,9 +32,14 @@ export interface ConfigFlags extends EnvironmentRules {
   instance?: string;
   label?: Record<string, string>;
   allowEmpty?: boolean;
+  maxParallel?: Parallelism;
+  minHealthy?: number;
+  healthyDeadline?: number;
+  rolloutGroup?: string;
 }
 
-export function addConfigFlags(command: Command, defaultInstance: string): Command {
+/** `defaults` describes the default instance name and rollout group. */
+export function addConfigFlags(command: Command, defaults: { instance: string; group: string }): Command {
   return command
     .optionsGroup(GROUP)
     .option(
@@ -42,7 +59,7 @@ export function addConfigFlags(command: Command, defaultInstance: string): Comma
       parseAction,
       'restart',
     )
-    .option('--instance <name>', `instance name for canaries (default: ${defaultInstance})`, keyPart)
+    .option('--instance <name>', `instance name for canaries and rollouts (default: ${defaults.instance})`, keyPart)
     .option('--label <key=value>', 'label for selecting canaries; repeatable', attribute)
     .option('--env-prefix <text>', 'prefix for variable names, such as APP_', parseName)
     .option(
@@ -54,6 +71,28 @@ export function addConfigFlags(command: Command, defaultInstance: string): Comma
     .option('--allow-empty', 'accept a configuration without keys')
     .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
     .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials')
+    .optionsGroup(ROLLOUT_GROUP)
+    .option(
+      '--max-parallel <count>',
+      'how many instances restart at a time after the first has succeeded, as a number or a percentage; 100% restarts ' +
+        'all at once (default: 25%, or 100% for a signal)',
+      readParallelism,
+    )
+    .option(
+      '--min-healthy <time>',
+      `how long a restarted instance must be healthy before the next one restarts (default: ${formatDuration(DEFAULT_POLICY.minHealthyMs)})`,
+      duration,
+    )
+    .option(
+      '--healthy-deadline <time>',
+      `halt the rollout if a restarted instance is not healthy within this time (default: ${formatDuration(DEFAULT_POLICY.healthyDeadlineMs)})`,
+      duration,
+    )
+    .option(
+      '--rollout-group <name>',
+      `the instances that must not restart together (default: ${defaults.group})`,
+      keyPart,
+    )
     .hook('preAction', requireConfig);
 }
 
@@ -76,14 +115,15 @@ export function signalScopeOption(): Option {
 interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
   readonly defaultInstance: string;
   readonly service?: string;
+  readonly log: Logger;
 }
 
 /** Undefined without `--config`. `client` is undefined for a Redis registry. */
-export async function openConfig(
+export async function openUpdater(
   client: KeyCalls | undefined,
   flags: ConfigFlags,
-  { defaultInstance, service, ...variables }: Wrapper,
-): Promise<CommandConfig | undefined> {
+  { defaultInstance, service, log, ...variables }: Wrapper,
+): Promise<Updater | undefined> {
   const { config: prefixes, instance = defaultInstance, label: labels = {}, snapshot, secretKeyFile } = flags;
   if (prefixes === undefined) return undefined;
   if (client === undefined) throw new UsageError('--config requires a Roster or etcd cluster');
@@ -94,13 +134,38 @@ export async function openConfig(
     ...(snapshot !== undefined && { snapshot }),
     ...(secretKeyFile !== undefined && { secretKeyFile }),
   };
-  return asUsageError(() => new CommandConfig(client, { ...flags, ...variables, prefixes }, options));
+  const policy = readPolicy(flags);
+  const settings = { ...flags, ...variables, prefixes, isPaced: policy !== undefined };
+  const config = asUsageError(() => new CommandConfig(client, settings, options));
+  if (policy === undefined) return new Updater(config, log);
+  const { PacedUpdater } = await import('../exec/paced-updater.ts');
+  return new PacedUpdater(client, config, { instance, group: flags.rolloutGroup ?? service, policy, log });
+}
+
+/** Undefined if changes apply at once. */
+function readPolicy({ onChange, maxParallel, minHealthy, healthyDeadline }: ConfigFlags): RolloutPolicy | undefined {
+  if (onChange === 'ignore' || (maxParallel === undefined ? onChange !== 'restart' : isUnlimited(maxParallel)))
+    return undefined;
+  if (healthyDeadline === 0) throw new UsageError('--healthy-deadline must be greater than 0');
+  return {
+    maxParallel: maxParallel ?? DEFAULT_POLICY.maxParallel,
+    minHealthyMs: minHealthy ?? DEFAULT_POLICY.minHealthyMs,
+    healthyDeadlineMs: healthyDeadline ?? DEFAULT_POLICY.healthyDeadlineMs,
+  };
+}
+
+function readParallelism(text: string): Parallelism {
+  const parallelism = parseParallelism(text);
+  if (parallelism === undefined) throw new InvalidArgumentError(`Expected ${PARALLELISM_SYNTAX}.`);
+  return parallelism;
 }
 
 function requireConfig(command: Command): void {
   if (command.getOptionValue('config') !== undefined) return;
   const given = command.options.find(
-    (option) => option.helpGroupHeading === GROUP && command.getOptionValueSource(option.attributeName()) === 'cli',
+    (option) =>
+      [GROUP, ROLLOUT_GROUP].includes(option.helpGroupHeading ?? '') &&
+      command.getOptionValueSource(option.attributeName()) === 'cli',
   );
   if (given !== undefined) throw new UsageError(`${given.long} requires --config`);
 }

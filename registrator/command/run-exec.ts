@@ -1,21 +1,19 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { type ExecOptions, identifyService, runExec } from '../exec/exec.ts';
-import { CHECK_INTERVAL_MIN_MS } from '../files/definition.ts';
-import { CHECK_DEFAULTS } from '../health/check.ts';
-import type { CheckDefinition } from '../health/definition.ts';
-import { addConfigFlags, type ConfigFlags, killAfterOption, openConfig, signalScopeOption } from './config-flags.ts';
+import { addCheckFlags, type CheckFlags, readChecks } from './check-flags.ts';
+import { addConfigFlags, type ConfigFlags, killAfterOption, openUpdater, signalScopeOption } from './config-flags.ts';
 import { type CliContext, makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { type StoreFlags, storeSettings } from './store-flags.ts';
 import { attribute, duration, keyPart, wholeNumber } from './values.ts';
 
-export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags {
+export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckFlags {
   name?: string;
   id?: string;
   port?: number;
@@ -24,14 +22,10 @@ export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags {
   overrides: boolean;
   killAfter?: number;
   signalScope: SignalScope;
-  checkHttp?: string;
-  checkGrpc?: true;
-  checkInterval?: number;
-  checkTimeout?: number;
 }
 
 export function addExecFlags(command: Command): Command {
-  return addConfigFlags(command, 'the service ID')
+  addConfigFlags(command, { instance: 'the service ID', group: 'the service name' })
     .optionsGroup('Command:')
     .option('--name <name>', "service name (default: the command's file name)", keyPart)
     .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', keyPart)
@@ -49,38 +43,8 @@ export function addExecFlags(command: Command): Command {
     )
     .addOption(killAfterOption())
     .addOption(signalScopeOption())
-    .option('--no-overrides', 'ignore operator overrides in the store')
-    .optionsGroup('Health checks:')
-    .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
-    .option('--check-grpc', 'check the gRPC health service')
-    .option('--check-interval <time>', `health check interval (default: ${CHECK_DEFAULTS.intervalMs}ms)`, checkTime)
-    .option(
-      '--check-timeout <time>',
-      `health check timeout (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
-      checkTime,
-    );
-}
-
-function httpTarget(text: string): string {
-  if (text.startsWith('/') || (/^https?:\/\//.test(text) && URL.canParse(text))) return text;
-  throw new InvalidArgumentError('Expected a path, such as /health, or an http(s) URL.');
-}
-
-function checkTime(text: string): number {
-  const ms = duration(text);
-  if (ms < CHECK_INTERVAL_MIN_MS) throw new InvalidArgumentError(`Expected at least ${CHECK_INTERVAL_MIN_MS}ms.`);
-  return ms;
-}
-
-function readChecks(flags: ExecFlags, self: Command): CheckDefinition[] {
-  const { checkHttp: http, checkGrpc: grpc, checkInterval: interval, checkTimeout: timeout } = flags;
-  const checks: CheckDefinition[] = [];
-  if (http !== undefined) checks.push({ http, interval, timeout });
-  if (grpc !== undefined) checks.push({ grpc, interval, timeout });
-  if (checks.length === 0 && (interval ?? timeout) !== undefined) {
-    self.error('error: --check-interval and --check-timeout require --check-http or --check-grpc');
-  }
-  return checks;
+    .option('--no-overrides', 'ignore operator overrides in the store');
+  return addCheckFlags(command);
 }
 
 export async function runWrapped(
@@ -119,7 +83,7 @@ export async function runWrapped(
     const { id: defaultInstance, name: service } = identifyService(options);
     const fixed = { PORT: String(options.port) };
     return await runExec(options, {
-      config: await openConfig(client, flags, { inherited: env, fixed, defaultInstance, service }),
+      updater: await openUpdater(client, flags, { inherited: env, fixed, defaultInstance, service, log }),
       registry: store.registry,
       records: client !== undefined,
       markers: client,

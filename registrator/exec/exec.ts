@@ -12,16 +12,13 @@ import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { formatDefaultId } from '../../model/services/instance.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../agent.ts';
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
-import { anyAddress } from '../health/forbidden.ts';
-import { tcpProbe } from '../health/probes.ts';
 import { OverrideWatch } from '../operate/overrides.ts';
 import type { Service, ServiceChange } from '../service.ts';
 import type { Sink, Source, SourceContext } from '../source.ts';
-import type { CommandConfig } from './command-config.ts';
+import { findListening, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from './health.ts';
 import { type Registration, Supervisor } from './supervisor.ts';
+import type { Updater } from './updater.ts';
 
-const PROBE_INTERVAL_MS = 50;
-const PROBE_TIMEOUT_MS = 1_000;
 /** Limit on the wait for the store before a stop signal is passed on, in milliseconds. */
 export const FAREWELL_MS = 2_000;
 
@@ -49,7 +46,7 @@ export type ExecParts = AgentStore & {
   /** The store from which overrides are applied. */
   overrides?: KeyCalls | undefined;
   reporter?: NodeReporter | undefined;
-  config?: CommandConfig | undefined;
+  updater?: Updater | undefined;
   /** Source of signals, usually `process`. */
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
   /** Standard streams of the command; default: `inherit`. */
@@ -63,7 +60,7 @@ export type ExecParts = AgentStore & {
 /** Runs the command until it ends. Resolves with its exit status, or 128 + n if signal n ended it. */
 export async function runExec(options: ExecOptions, parts: ExecParts): Promise<number> {
   const { command, port, killAfterMs, signalScope } = options;
-  const { log, config, signals, stdio, descriptors } = parts;
+  const { log, updater, signals, stdio, descriptors } = parts;
   const service = commandService(options);
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
@@ -92,11 +89,11 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   const overrides = parts.overrides && new OverrideWatch(parts.overrides, agent, log);
   parts.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
   void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
+  const watchHealth: HealthWatch = async (signal, report) => {
+    const listening = await untilListening(options, log, signal);
+    if (listening !== undefined && !signal.aborted) source.register(listening, report);
+  };
   const registration: Registration = {
-    async register(signal) {
-      const listening = await untilListening(options, log, signal);
-      if (listening !== undefined && !signal.aborted) source.report(listening);
-    },
     async drain() {
       // A service that is not registered has no clients that need time to notice.
       if (!source.drain()) return 0;
@@ -111,7 +108,8 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   return new Supervisor({
     command,
     env,
-    config,
+    updater,
+    watchHealth,
     registration,
     killAfterMs,
     signalScope,
@@ -162,12 +160,12 @@ class CommandSource implements Source {
   }
 
   /** Called when the command listens on `ip`. The checks use that address: the registered one may be unreachable from here. */
-  report(ip: string): void {
+  register(ip: string, report: (isHealthy: boolean) => void): void {
     const [service, context] = [this.#service, this.#context];
     if (service !== undefined && context !== undefined && this.#checks.length > 0) {
       const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
-      this.#service = { ...service, checks };
-    }
+      this.#service = { ...service, checks: observeChecks(checks, report) };
+    } else report(true);
     this.#isUp = service !== undefined;
     this.#set('up');
     this.#sink?.ready();
@@ -201,18 +199,11 @@ async function untilListening(options: ExecOptions, log: Logger, signal: AbortSi
   // The address rules may choose a certain interface, and the command may listen only on that one.
   const host = ownAddress(options) ?? '127.0.0.1';
   let warned = false;
-  const answers = (ip: string): Promise<boolean> =>
-    tcpProbe({ host: ip, port, tls: false, skipVerify: false }, anyAddress)
-      .run(PROBE_TIMEOUT_MS)
-      .then(
-        () => true,
-        () => false,
-      );
   while (!signal.aborted) {
     const places = chosen === undefined ? [host, '127.0.0.1'] : [chosen, '127.0.0.1', '::1'];
-    const open = await Promise.all(places.map(answers));
-    if (chosen === undefined ? open[0] : open.includes(true)) return places[open.indexOf(true)];
-    if (open.includes(true) && !warned) {
+    const open = await findListening(places, port);
+    if (open !== undefined && (chosen !== undefined || open === host)) return open;
+    if (open !== undefined && !warned) {
       warned = true;
       log.warn(
         { port, host },

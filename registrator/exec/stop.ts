@@ -15,6 +15,7 @@ export interface StopParts {
   /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
   killAfterMs: number | undefined;
   log: Logger;
+  onBegin(): void;
 }
 
 export class Stop {
@@ -62,6 +63,7 @@ export class Stop {
     const { log, drain } = this.#parts;
     if (this.#begun) return;
     this.#begun = true;
+    this.#parts.onBegin();
     if (drain !== undefined) {
       const drainMs = await drain();
       log.info({ signal: name, drainMs }, 'draining the service before stopping');

@@ -1,6 +1,6 @@
 /**
- * Runs a wrapped command and forwards signals to it. The command is restarted only for a new environment or after a
- * crash with a canary or drift; any other exit is left to the service manager. It can be process 1 of a container.
+ * Runs a wrapped command and forwards signals to it. Its updater decides when the command is restarted with another
+ * environment; any other exit is left to the service manager. It can be process 1 of a container.
  */
 import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -11,17 +11,16 @@ import type { Exit } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { isInteractive, SharedTerminal, takesOverTerminal } from '../../lib/process/terminal.ts';
-import type { CommandConfig } from './command-config.ts';
+import type { HealthWatch } from './health.ts';
 import { SignalRelay } from './signal-relay.ts';
 import { Stop } from './stop.ts';
+import type { Updater } from './updater.ts';
 
 /** As in env(1) and timeout(1): the wrapper failed, and the command never ran. */
 const EXIT_WRAPPER_FAILED = 125;
 
 /** The service that a command is registered as. */
 export interface Registration {
-  /** Registers the service once the command listens, unless `signal` fires first. */
-  register(signal: AbortSignal): Promise<void>;
   /** Resolves with the milliseconds that clients need to notice. */
   drain(): Promise<number>;
   close(): Promise<unknown>;
@@ -29,10 +28,12 @@ export interface Registration {
 
 export interface SupervisorOptions {
   readonly command: readonly [string, ...string[]];
-  /** The environment if there is no `config`. */
+  /** The environment if there is no `updater`. */
   readonly env?: Environment;
   /** Started and closed by the supervisor. */
-  readonly config?: CommandConfig | undefined;
+  readonly updater?: Updater | undefined;
+  /** Without it, a command is healthy while it runs. */
+  readonly watchHealth?: HealthWatch | undefined;
   readonly registration?: Registration;
   readonly killAfterMs?: number | undefined;
   readonly signalScope?: SignalScope | undefined;
@@ -65,78 +66,67 @@ export class Supervisor {
 
   /** Resolves with the command's last exit status, or 128 + n if signal n ended it. */
   async run(): Promise<number> {
-    const { config, registration, log, onConfigured } = this.#options;
+    const { updater, registration, log, onConfigured } = this.#options;
     const relay = this.#relaySignals();
     const stopReaping = await collectOrphans(log, { adopt: this.#terminal !== undefined });
     try {
-      const isConfigured = config === undefined || (await this.#load(config));
+      const isConfigured = updater === undefined || (await this.#load(updater));
       if (this.#stopSignal !== undefined) return exitCodeOf(this.#stopSignal);
       if (!isConfigured) return EXIT_WRAPPER_FAILED;
       onConfigured?.();
       for (let isFirst = true; ; isFirst = false) {
         const { status, isRestart } = await this.#runOnce();
         await relay.settled;
-        if (config === undefined || this.#stopSignal !== undefined) return status;
+        if (updater === undefined || this.#stopSignal !== undefined) return status;
         if (this.#interruptedMs !== undefined && !isRestart) return status;
         const drained = registration?.drain();
-        if (!isRestart && !(await this.#recover(config, status, isFirst))) return status;
+        if (!isRestart && !(await updater.recover(status, isFirst))) return status;
         await Promise.all([drained, this.#program?.gone]);
         await relay.settled;
         if (this.#stopSignal !== undefined) return status;
       }
     } finally {
-      await Promise.all([config?.leave(), registration?.close(), this.#program?.gone]);
+      await Promise.all([updater?.close(), registration?.close(), this.#program?.gone]);
       relay.close();
       this.#terminal?.close();
       stopReaping();
     }
   }
 
-  async #load(config: CommandConfig): Promise<boolean> {
-    const { log } = this.#options;
-    config.on('problem', ({ message: reason }) => log.warn({ reason }, 'using the last valid configuration'));
-    config.on('change', () => this.#applyChange(config));
+  async #load(updater: Updater): Promise<boolean> {
     try {
-      await config.start();
+      await updater.start(() => this.#applyChange(updater));
+      return true;
     } catch (error) {
-      if (this.#stopSignal === undefined) log.error({ reason: messageOf(error) }, 'cannot load the configuration');
+      if (this.#stopSignal === undefined)
+        this.#options.log.error({ reason: messageOf(error) }, 'cannot load the configuration');
       return false;
     }
-    const { source, revision, emptyPrefixes: prefixes, settings } = config;
-    if (source === 'snapshot') log.warn({ revision }, 'starting from the snapshot');
-    if (prefixes.length > 0 && !settings.allowEmpty) log.warn({ prefixes }, 'some prefixes have no keys');
-    if (settings.onChange === 'ignore') config.close();
-    return true;
   }
 
   async #runOnce(): Promise<{ status: number; isRestart: boolean }> {
-    const { config, registration, killAfterMs, log } = this.#options;
+    const { updater, registration, killAfterMs, log } = this.#options;
     const program = this.#start();
-    config?.noteStarted();
+    updater?.noteStarted();
     const serving = new AbortController();
-    const registered = this.#announce(serving.signal);
-    const drain =
-      registration &&
-      (() => {
-        serving.abort();
-        return registration.drain();
-      });
-    const stop = new Stop({ program, drain, killAfterMs, log });
+    const drain = registration && (() => registration.drain());
+    const stop = new Stop({ program, drain, killAfterMs, log, onBegin: () => serving.abort() });
     this.#program = program;
     this.#stop = stop;
     this.#interruptedMs = undefined;
     this.#isRestarting = false;
+    const watched = this.#watchHealth(serving.signal);
     const status = this.#toStatus(await program.ended);
     this.#stop = undefined;
     stop.close();
     serving.abort();
-    await registered;
+    await watched;
     return { status, isRestart: stop.begun };
   }
 
   #start(): Program {
-    const { command, config, stdio, descriptors = [], log } = this.#options;
-    const env = config?.value ?? this.#options.env ?? {};
+    const { command, updater, stdio, descriptors = [], log } = this.#options;
+    const env = updater?.environment ?? this.#options.env ?? {};
     const terminal = this.#terminal;
     return new Program(withListenPid(command, env), {
       env,
@@ -156,43 +146,34 @@ export class Supervisor {
     return exit.error.code === 'ENOENT' ? 127 : 126;
   }
 
-  async #announce(signal: AbortSignal): Promise<void> {
-    await this.#options.registration?.register(signal);
-    if (!signal.aborted) this.#options.config?.noteReady();
+  async #watchHealth(signal: AbortSignal): Promise<void> {
+    const { updater, watchHealth } = this.#options;
+    const report = (isHealthy: boolean): void => {
+      if (!signal.aborted) updater?.noteHealth(isHealthy);
+    };
+    if (watchHealth !== undefined) await watchHealth(signal, report);
+    else if (this.#program?.pid !== undefined) report(true);
   }
 
-  /** Returns true if a command that has exited by itself should start again with other values. */
-  async #recover(config: CommandConfig, status: number, isFirst: boolean): Promise<boolean> {
-    // A job that has finished must not run twice, but a server may answer the change signal with a clean exit.
-    if (!config.isApplied) return status !== 0 || config.settings.onChange !== 'restart';
-    // A command that has been restarted is a server, for which any exit is a failure.
-    if ((status === 0 && isFirst) || !(await config.noteCrashed(status))) return false;
-    this.#options.log.error(
-      { status },
-      'the command exited with a canary or drifted keys; returning to the stable release',
-    );
-    return true;
-  }
-
-  #applyChange(config: CommandConfig): void {
-    const action = config.settings.onChange;
-    if (this.#stop === undefined || this.#stop.begun || action === 'ignore') return;
-    if (action === 'restart' && config.isApplied) return;
+  #applyChange(updater: Updater): void {
+    const action = updater.dueAction;
+    if (this.#stop === undefined || this.#stop.begun || action === undefined) return;
+    const { revision } = updater;
     // After Ctrl-C, a server may be shutting down and must not come back. An interactive program keeps running.
     const waitMs = (this.#interruptedMs ?? Number.NEGATIVE_INFINITY) + STOP_TIMEOUT_MS - performance.now();
     if (action === 'restart' && waitMs > 0) {
-      this.#options.log.info(
-        { revision: config.revision, waitMs: Math.round(waitMs) },
-        'delaying the restart after Ctrl-C',
-      );
+      this.#options.log.info({ revision, waitMs: Math.round(waitMs) }, 'delaying the restart after Ctrl-C');
       clearTimeout(this.#deferredRestart);
-      this.#deferredRestart = setTimeout(() => this.#applyChange(config), waitMs).unref();
+      this.#deferredRestart = setTimeout(() => this.#applyChange(updater), waitMs).unref();
       return;
     }
-    this.#options.log.info({ revision: config.revision, action }, 'the configuration has changed');
+    this.#options.log.info({ revision, action }, 'the configuration has changed');
     this.#isRestarting = action === 'restart';
     if (action === 'restart') void this.#stop.restart();
-    else this.#program?.signal(action, this.#scope);
+    else {
+      this.#program?.signal(action, this.#scope);
+      updater.noteSignaled();
+    }
   }
 
   #requestStop(name: NodeJS.Signals, wasSentToGroup: boolean): void {
@@ -203,8 +184,8 @@ export class Supervisor {
       return;
     }
     this.#stopSignal = name;
-    if (this.#stop === undefined) this.#options.config?.close();
-    else void this.#stop.signal(name);
+    this.#options.updater?.stop();
+    void this.#stop?.signal(name);
   }
 
   #relaySignals(): SignalRelay {

@@ -11,11 +11,10 @@ import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../model/services/override.ts';
 import { READS_MAX, readKeyFault } from '../../model/services/reads.ts';
 import { withPort } from '../address/tagged.ts';
+import { CHECK_INTERVAL_MIN_MS } from '../health/check.ts';
 import { parseStatuses } from '../health/statuses.ts';
 import { splitList } from '../metadata/settings.ts';
 import { nameFault, trimmed } from '../metadata/text.ts';
-
-export const CHECK_INTERVAL_MIN_MS = 100;
 
 /** Consul's field names, with Roster's names for them. */
 const FIELD_ALIASES: Readonly<Record<string, string>> = {

@@ -61,7 +61,11 @@ export interface Check {
   readonly graceMs: number;
   /** The service counts as healthy until the check has failed. */
   readonly initiallyUp: boolean;
+  /** Called after every change of the check's health. */
+  readonly onHealth?: (health: Health) => void;
 }
+
+export const CHECK_INTERVAL_MIN_MS = 100;
 
 export const CHECK_DEFAULTS = {
   intervalMs: 500,

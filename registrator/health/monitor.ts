@@ -105,6 +105,7 @@ export class HealthMonitor {
       if (running.health === 'up') this.#log.info(fields, 'health check passed');
       else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
       this.#changed(name, new Set([running]));
+      check.onHealth?.(running.health);
     };
     const running = new RunningCheck(check, onChange, { saved, onNews: () => this.#memory?.noteHeartbeat() });
     void running.decided.then(() => {

@@ -3,7 +3,7 @@ import { isIPv6 } from 'node:net';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { Refusal } from '../../api/refusal.ts';
 import type { RegisteredCheck } from '../../api/registration.ts';
-import { CHECK_INTERVAL_MIN_MS } from '../../files/definition.ts';
+import { CHECK_INTERVAL_MIN_MS } from '../../health/check.ts';
 import type { CheckDefinition } from '../../health/definition.ts';
 import type { ConsulCheck } from './schema.ts';
 

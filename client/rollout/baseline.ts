@@ -1,0 +1,92 @@
+/** Loads the values of a group's baseline, for an instance that starts while a change is untested or halted. */
+import { type ByteString, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
+import { loadRelease } from '../../model/releases/assignment.ts';
+import { decodeValues } from '../../model/releases/values.ts';
+import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import { ClientStore } from '../model-store.ts';
+import { readAll } from '../pages.ts';
+import { isHistoryLost, readStamps, toKeyRange } from './stamps.ts';
+
+export interface BaselineValues {
+  readonly change: Change;
+  /** False if a release stands in for compacted history, so that drift is missing. */
+  readonly isExact: boolean;
+  /** By full key. */
+  readonly values: ReadonlyMap<ByteString, ByteString>;
+}
+
+type Pairs = (readonly [ByteString, ByteString])[];
+
+/** Resolves with undefined if neither the history nor a release has the values. */
+export async function loadBaseline(
+  client: EtcdClient,
+  change: Change,
+  options: CallOptions,
+): Promise<BaselineValues | undefined> {
+  const values = new Map<ByteString, ByteString>();
+  let isExact = true;
+  for (const range of Object.keys(change.stamps)) {
+    const exact =
+      (await readExact(client, range, change, 0, options)) ??
+      (await readExact(client, range, change, change.revision, options)) ??
+      // A baseline is often older than the history, but the change that replaced it is recent.
+      (await readExact(client, range, change, await findOldestRevision(client, range, options), options));
+    const pairs = exact ?? (await readReleased(client, range, change, options));
+    if (pairs === undefined) return undefined;
+    isExact &&= exact !== undefined;
+    for (const [key, value] of pairs) values.set(key, value);
+  }
+  return { change, isExact, values };
+}
+
+/** Only a watch tells where the history starts. Resolves with 0 if nothing was compacted. */
+async function findOldestRevision(client: EtcdClient, range: string, options: CallOptions): Promise<number> {
+  const probe = await client
+    .range({ key: toKeyRange(range).key, revision: 1, count_only: true }, options)
+    .catch((error: unknown) => {
+      if (!isHistoryLost(error)) throw error;
+    });
+  if (probe !== undefined) return 0;
+  for await (const item of client.watch(range, {
+    start_revision: 1,
+    ...(options.signal && { signal: options.signal }),
+  })) {
+    if (item.kind === 'compacted') return item.compactRevision;
+  }
+  return 0;
+}
+
+async function readExact(
+  client: EtcdClient,
+  range: string,
+  change: Change,
+  at: number,
+  options: CallOptions,
+): Promise<Pairs | undefined> {
+  try {
+    const { kvs, revision } = await readAll(client, toKeyRange(range), { ...options, revision: at });
+    // After a restore, a revision can belong to another history.
+    if (!matchesStamps(await readStamps(client, [range], revision, options), change.stamps)) return undefined;
+    return kvs.map(({ key, value }) => [key, toByteString(value)]);
+  } catch (error) {
+    if (isHistoryLost(error)) return undefined;
+    throw error;
+  }
+}
+
+async function readReleased(
+  client: EtcdClient,
+  range: string,
+  change: Change,
+  options: CallOptions,
+): Promise<Pairs | undefined> {
+  const [prefix, number] = Object.entries(change.releases).find(([each]) => range.startsWith(each)) ?? [];
+  if (prefix === undefined || !number) return undefined;
+  const [bytes, start] = [utf8ToByteString(prefix), utf8ToByteString(range)];
+  const release = await loadRelease(new ClientStore(client, options), bytes, number);
+  if ('why' in release) return undefined;
+  return [...decodeValues(release, bytes)].filter(([key]) =>
+    range.endsWith('/') ? key.startsWith(start) : key === start,
+  );
+}

@@ -1,0 +1,227 @@
+/**
+ * Reconciles one instance with its group's records. Each pass reads the group and makes at most one change, so a lost
+ * response, a restore or a partition needs no handling of its own.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Logger } from '../../lib/host/log.ts';
+import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
+import { decideBaseline, decideMove, decideTurn, findHalt, type StoredHalt } from '../../model/rollouts/decisions.ts';
+import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
+import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
+import { ABANDONED_REASON, type Turn } from '../../model/rollouts/records.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import type { KeyRange } from '../key.ts';
+import { hasCode } from '../presence/lease-writer.ts';
+import type { GroupSnapshot, GroupStore } from './group-store.ts';
+import { isSuperseded, readStamps } from './stamps.ts';
+import { TurnLease } from './turn-lease.ts';
+
+export interface CoordinatedInstance {
+  readonly name: string;
+  readonly policy: RolloutPolicy;
+  readonly log: Logger;
+  getState(): InstanceState<Values>;
+  dispatch(event: Exclude<InstanceEvent<Values>, { kind: 'offer' }>): void;
+  /** Requests another pass. */
+  wake(): void;
+}
+
+/** What makes the next pass due, besides the ranges that every instance watches. */
+export interface Wait {
+  readonly ranges?: readonly KeyRange[];
+  readonly untilMs?: number | undefined;
+}
+
+export class Coordinator {
+  readonly #client: EtcdClient;
+  readonly #store: GroupStore;
+  readonly #instance: CoordinatedInstance;
+  readonly #lease: TurnLease;
+  #turn: Turn | undefined;
+  /** The wanted values, if the store is known to have newer ones. */
+  #outdated: Values | undefined;
+  /** By halt ID: this instance's local inputs when it learned of the halt. */
+  #localInputs = new Map<string, string | undefined>();
+
+  constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
+    this.#client = client;
+    this.#store = store;
+    this.#instance = instance;
+    this.#lease = new TurnLease(client, () => instance.wake());
+  }
+
+  /** Resolves with undefined if the group must be read again. */
+  async reconcile(group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
+    try {
+      const hasChanged =
+        (await this.sweep(group, this.#instance.getState().wanted.change, options)) ||
+        (await this.#recordFailure(group, options)) ||
+        (await this.#recordBaseline(group, options)) ||
+        (await this.#recordTurn(group, options));
+      return hasChanged ? undefined : await this.#move(group, options);
+    } catch (error) {
+      if (hasCode(error, 'LeaseNotFound')) this.#lease.abandon();
+      throw error;
+    }
+  }
+
+  /** Removes a halt that is over, or turns an abandoned turn into a halt. Resolves with false if there is none. */
+  async sweep(group: GroupSnapshot, wanted: Change | undefined, options: CallOptions): Promise<boolean> {
+    const known = this.#localInputs;
+    this.#localInputs = new Map(group.halts.map(({ id }) => [id, known.get(id) ?? wanted?.local]));
+    for (const halt of group.halts) {
+      if (!(await this.#isOver(halt, group, wanted, options))) continue;
+      await this.#store.deleteHalt(halt, options);
+      return true;
+    }
+    const [abandoned] = group.hasAbandonedTurns ? await this.#store.listAbandonedTurns(options) : [];
+    if (abandoned === undefined) return false;
+    const { turn } = abandoned;
+    if (
+      turn !== undefined &&
+      !group.resumed.includes(turn.id) &&
+      (await this.#needsHalt(turn.change, group, options))
+    ) {
+      await this.#store.putHalt({ ...turn, reason: ABANDONED_REASON }, group, options);
+    } else await this.#store.dropTurn(abandoned, options);
+    return true;
+  }
+
+  /** For a deliberate stop. If a failure cannot be recorded, the turn is abandoned, which halts the rollout as well. */
+  async leave(options: CallOptions): Promise<void> {
+    try {
+      while (this.#instance.getState().failure?.halt === 'pending') {
+        await this.#recordFailure(await this.#store.read(undefined, options), options);
+      }
+      if (this.#lease.exists || this.#turn !== undefined) await this.#release(options);
+    } finally {
+      this.#lease.abandon();
+    }
+  }
+
+  async #isOver(
+    halt: StoredHalt,
+    group: GroupSnapshot,
+    wanted: Change | undefined,
+    options: CallOptions,
+  ): Promise<boolean> {
+    // Hosts may have different templates, so only an edit since the halt counts as a newer change.
+    const isEdited =
+      wanted !== undefined && ![halt.change.local, this.#localInputs.get(halt.id)].includes(wanted.local);
+    return isEdited || group.resumed.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
+  }
+
+  async #needsHalt(change: Change, group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    if (group.halts.some((halt) => halt.change.track === change.track)) return false;
+    return !(await isSuperseded(this.#client, change, options));
+  }
+
+  async #recordFailure(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const { failure, wanted } = this.#instance.getState();
+    if (failure === undefined || failure.halt === 'none') return false;
+    const { change } = failure.values;
+    if (failure.halt === 'recorded') {
+      if (findHalt(group, change) === undefined) this.#instance.dispatch({ kind: 'halt-lifted' });
+      return false;
+    }
+    if (
+      change !== undefined &&
+      change.local === (wanted.change ?? change).local &&
+      (await this.#needsHalt(change, group, options))
+    ) {
+      const { previous, reason } = failure;
+      const halt = { id: randomUUID(), instance: this.#instance.name, change, previous: previous.change, reason };
+      if (!(await this.#store.putHalt(halt, group, options))) return true;
+    }
+    if (this.#instance.getState().failure === failure) this.#instance.dispatch({ kind: 'halt-recorded' });
+    return true;
+  }
+
+  async #recordBaseline(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const state = this.#instance.getState();
+    const baseline = decideBaseline(state, group);
+    const isWritten =
+      baseline === undefined || (await this.#store.putBaseline(baseline.change.track, baseline, group, options));
+    if (isWritten && state.hasPassed) this.#instance.dispatch({ kind: 'pass-recorded' });
+    return baseline !== undefined;
+  }
+
+  /** Makes the store agree with the instance on whether it holds a turn. */
+  async #recordTurn(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const state = this.#instance.getState();
+    if (!holdsTurn(state)) {
+      if (!group.isTurnStored) return false;
+      // The pass that follows records these first.
+      if (state.failure?.halt !== 'pending' && !state.hasPassed) await this.#release(options);
+      return true;
+    }
+    const change = state.failure?.values.change ?? state.target.change;
+    this.#turn ??= change && this.#createTurn(change);
+    if (this.#turn === undefined) return false;
+    const lease = await this.#lease.acquire(options);
+    if (group.isTurnStored && group.turnLease === lease.id) return false;
+    await this.#store.keepTurn(this.#turn, lease.id, options);
+    return true;
+  }
+
+  async #move(group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
+    const state = this.#instance.getState();
+    const { change } = state.wanted;
+    const move = decideMove(state, group, performance.now());
+    if (change !== undefined && state.wanted !== this.#outdated) {
+      if (move.kind === 'queue') return this.#queue(change, group, options);
+      if (move.kind !== 'stay') return this.#restart(move.kind, state, group, options);
+    }
+    if (!holdsTurn(state) && (group.ticket !== undefined || this.#lease.exists)) await this.#release(options);
+    return { untilMs: move.kind === 'stay' ? move.untilMs : undefined };
+  }
+
+  async #queue(change: Change, group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
+    const state = this.#instance.getState();
+    const lease = await this.#lease.acquire(options);
+    if (group.ticket?.lease !== lease.id) {
+      await this.#store.enqueue(this.#createTurn(change), lease.id, options);
+      return undefined;
+    }
+    // Only the head watches the turns, so a finished turn wakes one instance.
+    const predecessor = await this.#store.findPredecessor(group.ticket, options);
+    if (predecessor !== undefined) return { ranges: [{ key: predecessor.key, range_end: '' }] };
+    const decision = decideTurn(state, group, this.#instance.policy, performance.now());
+    if (decision.kind === 'wait') return { ranges: this.#store.headRanges, untilMs: decision.untilMs };
+    return this.#restart('queue', state, group, options);
+  }
+
+  async #restart(
+    kind: 'queue' | 'continue' | 'cure',
+    { wanted }: InstanceState<Values>,
+    group: GroupSnapshot,
+    options: CallOptions,
+  ): Promise<undefined> {
+    const change = wanted.change!;
+    // An instance that lags behind must not run a bad change whose halt a newer one has cleared.
+    if (!matchesStamps(change.stamps, await readStamps(this.#client, Object.keys(change.stamps), 0, options))) {
+      this.#outdated = wanted;
+      return;
+    }
+    const turn = this.#createTurn(change);
+    const lease = kind === 'cure' ? undefined : await this.#lease.acquire(options);
+    if (lease !== undefined && !(await this.#store.takeTurn(turn, lease.id, group, options))) return;
+    const state = this.#instance.getState();
+    const isValid = state.wanted.id === wanted.id && decideMove(state, group, performance.now()).kind === kind;
+    if (!isValid || lease?.lost.aborted) return;
+    if (lease !== undefined) this.#turn = turn;
+    this.#instance.dispatch(kind === 'cure' ? { kind } : { kind: 'turn', isAlone: group.members === 0 });
+  }
+
+  #createTurn(change: Change): Turn {
+    const { phase, target } = this.#instance.getState();
+    const previous = (phase.kind === 'restarting' ? phase.previous : target).change;
+    return { id: randomUUID(), instance: this.#instance.name, change, previous };
+  }
+
+  async #release(options: CallOptions): Promise<void> {
+    await this.#store.leave(options);
+    this.#turn = undefined;
+    await this.#lease.release(options);
+  }
+}

@@ -1,0 +1,252 @@
+/** The transactions on one group's records; see model/rollouts/records.ts. Each read and each write is one request. */
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import {
+  type Compare,
+  type KeyValue,
+  type RangeResponse,
+  type RequestOp,
+  SortOrder,
+  SortTarget,
+} from '../../core/wire/messages.ts';
+import { type Change, isSameChange } from '../../model/rollouts/change.ts';
+import type { Group, StoredHalt } from '../../model/rollouts/decisions.ts';
+import {
+  type Baseline,
+  formatGroupPrefix,
+  formatRecord,
+  formatResumeKey,
+  type GroupName,
+  type Halt,
+  parseBaseline,
+  parseHalt,
+  parseResumed,
+  parseTurn,
+  SECTIONS,
+  type Section,
+  type Turn,
+} from '../../model/rollouts/records.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import { isDenial, isPermitted } from '../denial.ts';
+import { type KeyRange, keyBytes, prefixRange } from '../key.ts';
+import { textOf } from '../text/entry.ts';
+import { del, get, present, put, unchanged, unchangedSince } from '../txn.ts';
+
+export interface GroupSnapshot extends Group {
+  readonly revision: number;
+  /** The IDs of the halts that an operator has resumed. */
+  readonly resumed: readonly string[];
+  /** Whether a held turn has lost its marker. */
+  readonly hasAbandonedTurns: boolean;
+  /** What the store has of this instance's own records. */
+  readonly ticket: KeyValue | undefined;
+  readonly isTurnStored: boolean;
+  readonly turnLease: bigint | undefined;
+}
+
+export interface AbandonedTurn {
+  readonly stored: KeyValue;
+  /** Undefined if the record is invalid. */
+  readonly turn: Turn | undefined;
+}
+
+const COUNT = { count_only: true } as const;
+/** The first records are enough to tell which change is rolling out. */
+const SAMPLE_SIZE = 8;
+
+const encode = (record: Parameters<typeof formatRecord>[0]): Buffer => Buffer.from(formatRecord(record));
+const single = (key: string): KeyRange => ({ key: keyBytes(key), range_end: '' });
+const nameOf = ({ key }: KeyValue): string => byteStringToUtf8(key.slice(key.lastIndexOf('/') + 1));
+
+export class GroupStore {
+  readonly #client: EtcdClient;
+  readonly #root: string;
+  /** Names this process's ticket and turn. */
+  readonly #id: string;
+  /** Undefined if the user may not read it. */
+  #resumeKey: string | undefined;
+
+  constructor(client: EtcdClient, name: GroupName, id: string) {
+    this.#client = client;
+    this.#root = formatGroupPrefix(name);
+    this.#resumeKey = formatResumeKey(name.prefix);
+    this.#id = id;
+  }
+
+  /** What every instance watches. It changes a few times per rollout, whatever the size of the group. */
+  get sharedRanges(): KeyRange[] {
+    return [this.#stateRange, ...(this.#resumeKey === undefined ? [] : [single(this.#resumeKey)])];
+  }
+
+  /** What the head of the queue watches. */
+  get headRanges(): KeyRange[] {
+    return [this.#turnsRange, this.#range('unhealthy')];
+  }
+
+  /** `member` is the last part of this instance's member key, if it has written one. */
+  async read(member: string | undefined, options: CallOptions): Promise<GroupSnapshot> {
+    const success = [
+      ...(['members', 'unhealthy', 'held', 'alive'] as const).map((section) => get(this.#range(section), COUNT)),
+      ...(['members', 'unhealthy'] as const).map((section) => get(this.#key(section, member ?? this.#id), COUNT)),
+      ...(['queue', 'held', 'alive'] as const).map((section) => get(this.#key(section), { keys_only: true })),
+      get(this.#range('halts')),
+      get(this.#range('baselines')),
+      ...(this.#resumeKey === undefined ? [] : [get(this.#resumeKey)]),
+    ];
+    const response = await this.#client.txn({ success }, options).catch(async (error: unknown) => {
+      // An instance that may not read releases can still take turns.
+      if (!isDenial(error) || this.#resumeKey === undefined) throw error;
+      if (await isPermitted(this.#client, get(this.#resumeKey), options)) throw error;
+      if (!(await isPermitted(this.#client, get(this.#stateRange), options))) throw error;
+      this.#resumeKey = undefined;
+    });
+    if (response === undefined) return this.read(member, options);
+    const ranges = response.responses.map(({ response_range }) => response_range as RangeResponse);
+    const [members = 0, unhealthy = 0, held = 0, alive = 0, ownMember = 0, ownUnhealthy = 0] = ranges.map(
+      ({ count }) => count,
+    );
+    const [ticket = [], ownHeld = [], ownAlive = [], halts = [], baselines = [], resume = []] = ranges
+      .slice(6)
+      .map(({ kvs }) => kvs);
+    return {
+      revision: response.header!.revision,
+      members: members - ownMember,
+      unhealthy: unhealthy - ownUnhealthy,
+      turns: held - ownHeld.length,
+      hasAbandonedTurns: held - ownHeld.length > alive - ownAlive.length,
+      halts: halts.flatMap((stored) => {
+        const halt = parseHalt(textOf(stored.value));
+        return halt?.change.track === nameOf(stored) ? { ...halt, revision: stored.mod_revision } : [];
+      }),
+      baselines: new Map(baselines.flatMap(toBaselineEntry)),
+      resumed: resume[0] === undefined ? [] : parseResumed(textOf(resume[0].value)),
+      ticket: ticket[0],
+      isTurnStored: ownHeld.length > 0,
+      turnLease: ownAlive[0]?.lease,
+    };
+  }
+
+  /** Whether some instance is waiting for `change`, restarting with it, or has failed with it. */
+  async isRollingOut(change: Change, options: CallOptions): Promise<boolean> {
+    const success = (['queue', 'held', 'halts'] as const).map((section) =>
+      get(this.#range(section), { limit: SAMPLE_SIZE }),
+    );
+    const { responses } = await this.#client.txn({ success }, options);
+    return responses
+      .flatMap(({ response_range }) => response_range!.kvs)
+      .some((stored) => nameOf(stored) !== this.#id && isSameChange(parseTurn(textOf(stored.value))?.change, change));
+  }
+
+  async enqueue(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
+    await this.#client.put(this.#key('queue'), encode(turn), { ...options, lease });
+  }
+
+  /** The ticket before this instance's, at the snapshot's revision or later. */
+  async findPredecessor(ticket: KeyValue, options: CallOptions): Promise<KeyValue | undefined> {
+    const order = { sort_target: SortTarget.values.CREATE, sort_order: SortOrder.values.DESCEND };
+    const request = { ...this.#range('queue'), ...order, max_create_revision: ticket.create_revision - 1 };
+    const [found] = (await this.#client.range({ ...request, limit: 1, keys_only: true }, options)).kvs;
+    if (found === undefined || found.lease !== 0n) return found;
+    // A ticket without a lease, as a copied store has, would block the queue forever.
+    await this.#client.txn({ success: [del(found)] }, options);
+    return this.findPredecessor(ticket, options);
+  }
+
+  /** Fails if a turn has started or a halt or baseline was written since `snapshot`, or if the ticket is gone. */
+  takeTurn(turn: Turn, lease: bigint, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const compare = [this.#turnsRange, this.#stateRange].map((range) => unchangedSince(range, snapshot.revision));
+    compare.push(present(this.#key(snapshot.isTurnStored ? 'held' : 'queue')));
+    return this.#commit(compare, [del(this.#key('queue')), ...this.#turnWrites(turn, lease)], options);
+  }
+
+  /** Records a restart that is already in progress. */
+  async keepTurn(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
+    await this.#commit([], [del(this.#key('queue')), ...this.#turnWrites(turn, lease)], options);
+  }
+
+  /** Gives up the ticket and the turn. A full store accepts this, too. */
+  async leave(options: CallOptions): Promise<void> {
+    await this.#commit(
+      [],
+      (['queue', 'held', 'alive'] as const).map((section) => del(this.#key(section))),
+      options,
+    );
+  }
+
+  async listAbandonedTurns(options: CallOptions): Promise<AbandonedTurn[]> {
+    const success = [get(this.#range('held')), get(this.#range('alive'), { keys_only: true })];
+    const [held = [], alive = []] = (await this.#client.txn({ success }, options)).responses.map(
+      ({ response_range }) => response_range!.kvs,
+    );
+    const names = new Set([this.#id, ...alive.map(nameOf)]);
+    return held
+      .filter((stored) => !names.has(nameOf(stored)))
+      .map((stored) => ({ stored, turn: parseTurn(textOf(stored.value)) }));
+  }
+
+  /** Does nothing if the turn's holder has returned. */
+  async dropTurn({ stored }: AbandonedTurn, options: CallOptions): Promise<void> {
+    await this.#commit([unchanged(stored, stored.mod_revision)], [del(stored)], options);
+  }
+
+  /** Also returns the baseline to the values before the failed change. Fails if the state has changed since `snapshot`. */
+  putHalt(halt: Halt, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const { change, previous } = halt;
+    const writes = [put(this.#key('halts', change.track), encode(halt))];
+    const stored = snapshot.baselines.get(change.track);
+    if (stored === undefined || isSameChange(stored.change, change)) {
+      const key = this.#key('baselines', change.track);
+      const isUsable = previous?.track === change.track && !isSameChange(previous, change);
+      writes.push(isUsable ? put(key, encode({ change: previous, isTested: false })) : del(key));
+    }
+    return this.#commit([unchangedSince(this.#stateRange, snapshot.revision)], writes, options);
+  }
+
+  async deleteHalt({ change, revision }: StoredHalt, options: CallOptions): Promise<void> {
+    const key = this.#key('halts', change.track);
+    await this.#commit([unchanged(key, revision)], [del(key)], options);
+  }
+
+  /** Undefined deletes the baseline. Fails if the state has changed since `snapshot`. */
+  putBaseline(
+    track: string,
+    baseline: Baseline | undefined,
+    snapshot: GroupSnapshot,
+    options: CallOptions,
+  ): Promise<boolean> {
+    const key = this.#key('baselines', track);
+    const write = baseline === undefined ? del(key) : put(key, encode(baseline));
+    return this.#commit([unchangedSince(this.#stateRange, snapshot.revision)], [write], options);
+  }
+
+  get #stateRange(): KeyRange {
+    return prefixRange(`${this.#root}state/`);
+  }
+
+  get #turnsRange(): KeyRange {
+    return prefixRange(`${this.#root}turns/`);
+  }
+
+  #range(section: Section): KeyRange {
+    return prefixRange(this.#root + SECTIONS[section]);
+  }
+
+  #key(section: Section, name = this.#id): string {
+    return this.#root + SECTIONS[section] + name;
+  }
+
+  #turnWrites(turn: Turn, lease: bigint): RequestOp[] {
+    return [put(this.#key('held'), encode(turn)), put(this.#key('alive'), encode(undefined), lease)];
+  }
+
+  async #commit(compare: Compare[], success: RequestOp[], options: CallOptions): Promise<boolean> {
+    return (await this.#client.txn({ compare, success }, options)).succeeded;
+  }
+}
+
+function toBaselineEntry(stored: KeyValue): [string, Baseline][] {
+  const baseline = parseBaseline(textOf(stored.value));
+  if (baseline === undefined) return [];
+  // After a restore, an instance can record a revision that the store has not reached.
+  const revision = Math.min(baseline.change.revision, stored.mod_revision);
+  return [[nameOf(stored), { ...baseline, change: { ...baseline.change, revision } }]];
+}

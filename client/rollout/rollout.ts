@@ -1,0 +1,353 @@
+/**
+ * The driver of a rolling restart, which the `exec` commands and the renderer share. The program offers new values and
+ * reports its health. The driver runs model/rollouts against the clock and the store, and says when to restart.
+ */
+import { randomUUID } from 'node:crypto';
+import { isTransient, RosterError } from '../../core/errors.ts';
+import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { Backoff, sleep, within, withTimeout } from '../../lib/host/wait.ts';
+import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
+import { decideStart, describeState, findHalt, type StoredHalt } from '../../model/rollouts/decisions.ts';
+import {
+  createInstance,
+  type Exit,
+  findNextTickMs,
+  holdsTurn,
+  type InstanceEvent,
+  type InstanceState,
+  isStable,
+  step,
+} from '../../model/rollouts/instance.ts';
+import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
+import { formatGroupPrefix, type GroupName, type MemberState } from '../../model/rollouts/records.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import { isDenial } from '../denial.ts';
+import { FreshnessTracker } from '../mirror/freshness.ts';
+import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
+import { type BaselineValues, loadBaseline } from './baseline.ts';
+import { Coordinator, type Wait } from './coordinator.ts';
+import { type GroupSnapshot, GroupStore } from './group-store.ts';
+import { Membership } from './membership.ts';
+import { type Offer, type PacedValues, readChange, toValues } from './offer.ts';
+import { TURN_TTL_SECONDS } from './turn-lease.ts';
+
+/** Limit on the delay that the store can add to a start. */
+const START_TIMEOUT_MS = 5_000;
+/** Limit on the delay that the store can add to a stop or to the recovery from a crash. */
+const CALL_TIMEOUT_MS = 2_000;
+/** A turn that was abandoned just before a change shows only after its lease has expired. */
+const RECHECK_MS = (TURN_TTL_SECONDS + 5) * 1_000;
+
+export interface RolloutOptions {
+  readonly group: string;
+  readonly instance: string;
+  /** With trailing slashes. The group belongs to the last one. */
+  readonly prefixes: readonly string[];
+  /** What the program reads, if not exactly `prefixes`. A range without a trailing slash is one key. */
+  readonly ranges?: readonly string[];
+  readonly policy: RolloutPolicy;
+  readonly log: Logger;
+  /** The program must be restarted with {@link Rollout.target}. */
+  onRestart(): void;
+  /** Called after every change of {@link Rollout.state} or {@link Rollout.halt}. */
+  onChange?(): void;
+}
+
+export interface StartOptions<T> {
+  /** What the program already runs with, if it outlives this process. */
+  readonly running?: Offer<T> | undefined;
+  /** Interprets the group's baseline, or finds other values that have worked if there is none. */
+  loadFallback(baseline: BaselineValues | undefined): Promise<Offer<T> | undefined>;
+}
+
+type State<T> = InstanceState<PacedValues<T>>;
+
+export class Rollout<T> {
+  readonly #client: EtcdClient;
+  readonly #options: RolloutOptions;
+  readonly #name: GroupName;
+  readonly #ranges: readonly string[];
+  readonly #store: GroupStore;
+  readonly #coordinator: Coordinator;
+  readonly #membership: Membership;
+  readonly #tracker = new FreshnessTracker();
+  readonly #stop = new AbortController();
+  #wake = new AbortController();
+  #state: State<T> | undefined;
+  #halts: readonly StoredHalt[] = [];
+  /** The latest offer, until its stamps are read. */
+  #unstamped: Offer<T> | undefined;
+  #offeredMs = Number.NEGATIVE_INFINITY;
+  #timer: NodeJS.Timeout | undefined;
+  #lastWarning: string | undefined;
+  #running: Promise<void> | undefined;
+  #closed: Promise<void> | undefined;
+
+  constructor(client: EtcdClient, options: RolloutOptions) {
+    const { group, instance, prefixes, ranges = prefixes, policy, log } = options;
+    this.#client = client;
+    this.#options = options;
+    this.#ranges = ranges;
+    this.#name = { prefix: prefixes.at(-1)!, group };
+    this.#store = new GroupStore(client, this.#name, randomUUID());
+    this.#membership = new Membership(client, this.#name, prefixes, instance);
+    this.#coordinator = new Coordinator(client, this.#store, {
+      name: instance,
+      policy,
+      log,
+      getState: () => this.state,
+      dispatch: (event) => this.#dispatch(event),
+      wake: () => this.#wake.abort(),
+    });
+  }
+
+  /** Defined once {@link start} has resolved. */
+  get state(): State<T> {
+    return this.#state!;
+  }
+
+  get target(): T {
+    return this.state.target.payload;
+  }
+
+  get status(): MemberState {
+    return describeState(this.state, { halts: this.#halts });
+  }
+
+  /** What stops the wanted values. */
+  get halt(): StoredHalt | undefined {
+    return findHalt({ halts: this.#halts }, this.#state?.wanted.change);
+  }
+
+  /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
+  async start(newest: Offer<T>, options: StartOptions<T>): Promise<void> {
+    const chosen = await within(this.#stop.signal, (signal) =>
+      withTimeout(
+        this.#chooseFirst(newest, options, { signal }).catch(() => {}),
+        START_TIMEOUT_MS,
+        signal,
+      ),
+    );
+    const wanted = chosen?.wanted ?? toValues(newest);
+    const target = options.running === undefined ? (chosen?.target ?? wanted) : toValues(options.running);
+    if (wanted.change === undefined) this.#unstamped ??= newest;
+    this.#state = createInstance(wanted, target.id === wanted.id ? wanted : target, performance.now());
+    if (this.#stop.signal.aborted) return;
+    this.#publish();
+    this.#running = this.#run(this.#stop.signal);
+  }
+
+  /** Must be called after every read of the configuration, also if the values are the same. */
+  offer(offer: Offer<T>): void {
+    this.#unstamped = offer;
+    this.#offeredMs = performance.now();
+    this.#wake.abort();
+  }
+
+  /** Makes `offer` the target without a turn, for a program that has already exited. */
+  force(offer: Offer<T>): void {
+    this.offer(offer);
+    this.#dispatch({ kind: 'offer', values: toValues(offer) });
+    this.#dispatch({ kind: 'bypass' });
+  }
+
+  /** The program has been started with {@link target}. */
+  noteStarted(): void {
+    this.#dispatch({ kind: 'started' });
+  }
+
+  noteHealth(isHealthy: boolean): void {
+    const before = this.state;
+    this.#dispatch({ kind: 'health', isHealthy });
+    if (isHealthy || this.state === before || before.phase.kind !== 'probation') return;
+    void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
+  }
+
+  /** The program has exited by itself. Resolves with true if it should be started with {@link target}. */
+  async noteExit(exit: Pick<Exit, 'reason' | 'isClean'>): Promise<boolean> {
+    const isRollingOut = await this.#isRollingOut();
+    const isHalted = this.halt !== undefined;
+    if (this.#unstamped !== undefined && this.#unstamped.id !== this.state.wanted.id)
+      this.#dispatch({ kind: 'offer', values: toValues(this.#unstamped) });
+    this.#dispatch({ kind: 'exited', ...exit, isRollingOut, isHalted });
+    return this.state.startedMs === undefined;
+  }
+
+  /** Leaves the group on purpose, which halts nothing. */
+  close(): Promise<void> {
+    this.#closed ??= this.#leave();
+    return this.#closed;
+  }
+
+  async #chooseFirst(
+    newest: Offer<T>,
+    { running, loadFallback }: StartOptions<T>,
+    call: CallOptions,
+  ): Promise<Pick<State<T>, 'wanted' | 'target'> | undefined> {
+    if (newest.origin === undefined) return undefined;
+    const change = await readChange(this.#client, this.#ranges, newest.origin, call);
+    const wanted = toValues(newest, change);
+    if (running !== undefined) return { wanted, target: wanted };
+    let group = await this.#store.read(undefined, call);
+    // A full store rejects the halt for an abandoned turn, but the baseline is still readable.
+    while (await this.#coordinator.sweep(group, change, call).catch(() => false))
+      group = await this.#store.read(undefined, call);
+    const track = formatTrack(this.#ranges, false);
+    const start = decideStart(change, track, group);
+    if (start.kind === 'newest') {
+      if (start.isFirst) await this.#store.putBaseline(track, undefined, group, call);
+      return { wanted, target: wanted };
+    }
+    const baseline = start.change && (await loadBaseline(this.#client, start.change, call));
+    const fallback = await loadFallback(baseline);
+    if (fallback === undefined || fallback.id === newest.id) return { wanted, target: wanted };
+    const cause = findHalt(group, change) ? 'the rollout is halted' : 'no instance has confirmed the newest ones yet';
+    this.#options.log.warn(this.#name, `starting with the group's previous values, because ${cause}`);
+    return { wanted, target: toValues(fallback, baseline?.isExact ? baseline.change : undefined) };
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
+    while (!signal.aborted) {
+      try {
+        await this.#pass({ signal });
+        backoff.reset();
+      } catch (error) {
+        if (signal.aborted) return;
+        const isDenied = isDenial(error);
+        this.#warn(error);
+        if (isDenied && this.state.wanted.id !== this.state.target.id) this.#dispatch({ kind: 'bypass' });
+        // The next offer checks the permission again.
+        await sleep(isDenied ? Number.POSITIVE_INFINITY : backoff.next(), this.#wake.signal);
+      }
+    }
+  }
+
+  async #pass(call: CallOptions): Promise<void> {
+    const wake = new AbortController();
+    this.#wake = wake;
+    await this.#stampOffer(call);
+    const group = await this.#store.read(this.#membership.keyName, call);
+    this.#noteHalts(group.halts);
+    const wait = await this.#coordinator.reconcile(group, call);
+    if (wait !== undefined && !wake.signal.aborted)
+      await within(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
+  }
+
+  async #stampOffer(call: CallOptions): Promise<void> {
+    const offer = this.#unstamped;
+    if (offer === undefined) return;
+    const change = offer.origin && (await readChange(this.#client, this.#ranges, offer.origin, call));
+    // `force` may have made a newer offer the wanted one.
+    if (this.#unstamped !== offer) return this.#stampOffer(call);
+    this.#unstamped = undefined;
+    const known = this.state.wanted.change;
+    // A later revision of the same keys would make an idle instance replace the baseline.
+    const isSame = change !== undefined && known !== undefined && isSameChange(known, change);
+    const revision = isSame ? Math.min(known.revision, change.revision) : undefined;
+    this.#dispatch(
+      { kind: 'offer', values: toValues(offer, change && { ...change, revision: revision ?? change.revision }) },
+      false,
+    );
+  }
+
+  async #waitUntilDue(
+    { revision, turns }: GroupSnapshot,
+    { ranges, untilMs }: Wait,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const nowMs = performance.now();
+    const recheckMs = this.#offeredMs + RECHECK_MS;
+    const needsRecheck = turns > 0 && ranges === undefined && recheckMs > nowMs;
+    const dueMs = untilMs ?? (needsRecheck ? recheckMs : Number.POSITIVE_INFINITY);
+    const lists = [...this.#store.sharedRanges, ...(ranges ?? [])].map((range) => ({ ...range, revision, kvs: [] }));
+    await Promise.race([
+      waitForChange(this.#client, lists, { signal, tracker: this.#tracker, endsOnReconnect: true }),
+      sleep(Math.ceil(dueMs - nowMs), signal),
+    ]);
+  }
+
+  #dispatch(event: InstanceEvent<PacedValues<T>>, wakes = true): void {
+    const before = this.state;
+    const { policy, log, onRestart } = this.#options;
+    const state = step(before, event, policy, performance.now());
+    this.#state = state;
+    if (this.#stop.signal.aborted) return;
+    this.#scheduleTick();
+    if (state === before) return;
+    const { failure } = state;
+    if (failure !== undefined && failure.reason !== before.failure?.reason)
+      log.error(this.#name, `this instance ${failure.reason}`);
+    if (wakes && event.kind !== 'started') this.#wake.abort();
+    this.#publish();
+    if (state.startedMs === undefined && (before.startedMs !== undefined || before.target.id !== state.target.id))
+      onRestart();
+  }
+
+  #scheduleTick(): void {
+    clearTimeout(this.#timer);
+    const dueMs = findNextTickMs(this.state, this.#options.policy);
+    if (dueMs === undefined) return;
+    this.#timer = setTimeout(() => this.#dispatch({ kind: 'tick' }), Math.ceil(dueMs - performance.now()));
+  }
+
+  #noteHalts(halts: readonly StoredHalt[]): void {
+    const { log } = this.#options;
+    for (const { id, instance, reason } of halts) {
+      if (!this.#halts.some((known) => known.id === id))
+        log.error({ ...this.#name, instance, reason }, 'the rollout is halted');
+    }
+    if (halts.length === 0 && this.#halts.length > 0) log.info(this.#name, 'the rollout is no longer halted');
+    this.#halts = halts;
+    this.#publish();
+  }
+
+  #publish(): void {
+    const { state, status, halt } = this;
+    const { stamps = {}, releases = {} } = state.wanted.change ?? {};
+    this.#membership.update({
+      state: status,
+      stamps,
+      releases,
+      reason: status === 'unhealthy' ? state.failure?.reason : undefined,
+      halt:
+        status === 'halted' && halt
+          ? { instance: halt.instance, reason: halt.reason, revision: halt.revision }
+          : undefined,
+      isUnhealthy: !isStable(state) && !holdsTurn(state),
+    });
+    this.#options.onChange?.();
+  }
+
+  /** False if the store does not answer, because a failure long after a rollout must not undo it. */
+  async #isRollingOut(): Promise<boolean> {
+    const { phase, target } = this.state;
+    if (phase.kind !== 'probation' || target.change === undefined) return false;
+    const read = this.#store.isRollingOut(target.change, { timeoutMs: CALL_TIMEOUT_MS });
+    return read.catch(() => false);
+  }
+
+  #warn(error: unknown): void {
+    // The configuration's reader reports an outage.
+    if (error instanceof RosterError && isTransient(error)) return;
+    const reason = messageOf(error);
+    const message = isDenial(error)
+      ? `restarting without coordination; the user needs readwrite permission on ${formatGroupPrefix(this.#name)}`
+      : 'cannot coordinate restarts; keeping the current values and retrying';
+    if (message !== this.#lastWarning) this.#options.log.warn({ reason }, message);
+    this.#lastWarning = message;
+  }
+
+  async #leave(): Promise<void> {
+    this.#stop.abort();
+    this.#wake.abort();
+    clearTimeout(this.#timer);
+    this.#tracker.close();
+    await this.#running;
+    if (this.#running === undefined) return;
+    const left = this.#coordinator.leave({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => {
+      // The leases expire.
+    });
+    await Promise.all([left, this.#membership.close()]);
+  }
+}

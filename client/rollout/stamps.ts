@@ -1,0 +1,82 @@
+/** Reads the stamps that identify a state of the configuration; see model/rollouts/change.ts. */
+import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
+import { type Change, matchesStamps, type Stamp, type Stamps } from '../../model/rollouts/change.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import { splitIntoBatches } from '../batches.ts';
+import { filterReadable, isDenial } from '../denial.ts';
+import { type KeyRange, keyBytes, prefixRange } from '../key.ts';
+import { readAll } from '../pages.ts';
+import { hasCode } from '../presence/lease-writer.ts';
+import { get } from '../txn.ts';
+
+type Client = Pick<EtcdClient, 'range' | 'txn'>;
+
+const BATCH_RANGES_MAX = 100;
+const LATEST = {
+  limit: 1,
+  keys_only: true,
+  sort_target: SortTarget.values.MOD,
+  sort_order: SortOrder.values.DESCEND,
+} as const;
+
+export const toKeyRange = (range: string): KeyRange =>
+  range.endsWith('/') ? prefixRange(range) : { key: keyBytes(range), range_end: '' };
+
+/** Whether the store no longer has the revision, because it was compacted or restored. */
+export const isHistoryLost = (error: unknown): boolean => hasCode(error, 'Compacted') || hasCode(error, 'FutureRev');
+
+/** Revision 0 is the current one. Omits the ranges that the user may not read. */
+export async function readStamps(
+  client: Client,
+  ranges: readonly string[],
+  revision: number,
+  options: CallOptions,
+): Promise<Stamps> {
+  const read = async (targets: readonly (KeyRange & { name: string })[]): Promise<Stamps> => {
+    const stamps: [string, Stamp][] = [];
+    for (const batch of splitIntoBatches(targets, BATCH_RANGES_MAX, ({ key }) => key.length)) {
+      const { responses } = await client.txn(
+        { success: batch.map((each) => get(each, { ...LATEST, revision })) },
+        options,
+      );
+      for (const [index, { name }] of batch.entries()) {
+        const { kvs, count } = responses[index]!.response_range!;
+        stamps.push([name, [kvs[0]?.mod_revision ?? 0, count]]);
+      }
+    }
+    return Object.fromEntries(stamps);
+  };
+  const targets = ranges.map((name) => ({ ...toKeyRange(name), name }));
+  return read(targets).catch(async (error: unknown) => {
+    if (!isDenial(error)) throw error;
+    return read(await filterReadable(client, targets, options));
+  });
+}
+
+/** Whether the keys have changed since. Writing the same values again does not count, unless that history is lost. */
+export async function isSuperseded(client: Client, change: Change, options: CallOptions): Promise<boolean> {
+  const current = await readStamps(client, Object.keys(change.stamps), 0, options);
+  for (const [range, stamp] of Object.entries(current)) {
+    if (matchesStamps({ [range]: stamp }, change.stamps)) continue;
+    if (!(await hasSameValues(client, toKeyRange(range), change, options))) return true;
+  }
+  return false;
+}
+
+async function hasSameValues(
+  client: Client,
+  range: KeyRange,
+  { revision }: Change,
+  options: CallOptions,
+): Promise<boolean> {
+  try {
+    const before = (await readAll(client, range, { ...options, revision })).kvs;
+    const { kvs: now } = await readAll(client, range, options);
+    const isSame = ({ key, value }: (typeof now)[number], index: number): boolean =>
+      key === before[index]?.key && Buffer.compare(value, before[index].value) === 0;
+    return now.length === before.length && now.every(isSame);
+  } catch (error) {
+    if (isHistoryLost(error)) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,42 @@
+/** The lease of an instance's ticket and turn. It exists only during a rollout, so an idle group renews nothing extra. */
+import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
+
+/** Limits how long a dead instance delays the queue. */
+export const TURN_TTL_SECONDS = 15;
+
+export class TurnLease {
+  readonly #client: EtcdClient;
+  readonly #onLost: () => void;
+  #lease: KeptLease | undefined;
+
+  constructor(client: EtcdClient, onLost: () => void) {
+    this.#client = client;
+    this.#onLost = onLost;
+  }
+
+  get exists(): boolean {
+    return this.#lease !== undefined;
+  }
+
+  /** Replaces a lease that may have expired. */
+  async acquire(options: CallOptions): Promise<KeptLease> {
+    if (this.#lease !== undefined && !this.#lease.lost.aborted) return this.#lease;
+    this.#lease = await this.#client.keepLease(TURN_TTL_SECONDS, options);
+    this.#lease.lost.addEventListener('abort', this.#onLost, { once: true });
+    return this.#lease;
+  }
+
+  /** Stops the renewals, so that the keys expire. */
+  abandon(): void {
+    this.#lease?.close();
+    this.#lease = undefined;
+  }
+
+  async release(options: CallOptions): Promise<void> {
+    const lease = this.#lease;
+    this.#lease = undefined;
+    await lease?.revoke(options).catch(() => {
+      // It expires.
+    });
+  }
+}

@@ -1,0 +1,81 @@
+/** The files that a resource with `max_parallel` can run with besides those of its last render. */
+import { createHash } from 'node:crypto';
+import type { BaselineValues } from '../../client/rollout/baseline.ts';
+import { byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
+import { valueText } from '../../lib/text/byte-text.ts';
+import { isCleanKey, KeyTree } from '../keys/key-tree.ts';
+import { inspectTarget, realTarget } from '../targets/target.ts';
+import type { RenderUnit } from './render-unit.ts';
+import { TemplateRun } from './template-run.ts';
+import type { UnitSettings } from './unit-types.ts';
+import { type Output, versionOf } from './wanted-output.ts';
+
+/** One output for each target of the resource. */
+export type Files = readonly Output[];
+
+export interface FilesOnDisk {
+  readonly id: string;
+  readonly files: Files;
+  /** Whether the service may not have loaded them. */
+  readonly isReloadPending: boolean;
+}
+
+const READABLE_BY_OTHERS = 0o004;
+
+export function identifyFiles(files: Files): string {
+  return createHash('sha256')
+    .update(files.map(({ version }) => version).join())
+    .digest('hex');
+}
+
+/** Resolves with undefined if a file is missing. */
+export async function readFiles(
+  units: readonly RenderUnit[],
+  newest: Files,
+  { hasSecrets }: UnitSettings,
+): Promise<FilesOnDisk | undefined> {
+  const files: Output[] = [];
+  let [isInSync, isReloadPending] = [true, false];
+  for (const [index, { resource }] of units.entries()) {
+    const { mode, uid, gid } = resource;
+    const output = newest[index]!;
+    const current = await inspectTarget({ dest: await realTarget(resource.dest), mode, uid, gid }, output.content);
+    const { content } = current;
+    if (content === undefined) return undefined;
+    isInSync &&= current.inSync;
+    isReloadPending ||= current.reloadPending;
+    // Without a mode, a file with secrets is never readable by others.
+    const mayHaveSecrets = hasSecrets && (mode !== undefined || ((current.mode ?? 0) & READABLE_BY_OTHERS) === 0);
+    const sealed = mayHaveSecrets ? Buffer.alloc(0) : undefined;
+    files.push({ ...output, content, sealed, outside: undefined, version: versionOf(content) });
+  }
+  // A new mode or owner causes a reload, too, so it needs a turn.
+  return { id: (isInSync ? '' : 'disk:') + identifyFiles(files), files, isReloadPending };
+}
+
+/** Renders the group's baseline with the templates of the last render. Resolves with undefined if that fails. */
+export async function renderBaseline(
+  units: readonly RenderUnit[],
+  newest: Files,
+  baseline: BaselineValues,
+  settings: UnitSettings,
+): Promise<Files | undefined> {
+  const tree = new KeyTree();
+  for (const [bytes, value] of baseline.values) {
+    const key = byteStringToUtf8(bytes);
+    if (isCleanKey(key)) tree.set(key, valueText(fromByteString(value)));
+  }
+  const files: Output[] = [];
+  for (const [index, { resource }] of units.entries()) {
+    const output = newest[index]!;
+    const run = new TemplateRun(resource, settings, undefined, undefined);
+    let rendered = run.render(output.template!, tree);
+    if (run.lacksNames) {
+      await run.resolveNames('unresolved');
+      rendered = run.render(output.template!, tree);
+    }
+    if (rendered === undefined) return undefined;
+    files.push({ ...output, ...rendered, version: versionOf(rendered.content), revision: baseline.change.revision });
+  }
+  return files;
+}

@@ -1,0 +1,256 @@
+/**
+ * Connects a resource with `max_parallel` to its group's rollout. The files of each render are only offered; they are
+ * written when the rollout makes them its target, which is also how the previous files come back.
+ */
+import { createHash } from 'node:crypto';
+import type { EtcdClient } from '../../client/api.ts';
+import type { Offer, Origin } from '../../client/rollout/offer.ts';
+import { Rollout } from '../../client/rollout/rollout.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { runCommand } from '../../lib/process/command.ts';
+import { isStable } from '../../model/rollouts/instance.ts';
+import { PROBATION_MS } from '../../model/rollouts/policy.ts';
+import type { MemberState } from '../../model/rollouts/records.ts';
+import type { KeySource } from '../keys/key-source.ts';
+import { inScope } from '../keys/scope.ts';
+import type { Resource } from '../resources/template-resource.ts';
+import type { TemplateCache } from '../templates/template-cache.ts';
+import type { Failure } from './failure-state.ts';
+import { type Files, identifyFiles, readFiles, renderBaseline } from './paced-files.ts';
+import type { RenderUnit } from './render-unit.ts';
+import type { UnitSettings } from './unit-types.ts';
+
+const PROBE_INTERVAL_MS = 2_000;
+/** Failed probes in a row that make the service unhealthy. */
+const PROBE_FALL = 2;
+
+export interface RolloutStore {
+  readonly client: EtcdClient;
+  readonly node: string;
+}
+
+export interface PacingSettings extends UnitSettings {
+  mirror: KeySource;
+  /** Undefined if resources cannot take turns. */
+  rolloutStore: RolloutStore | undefined;
+  /** Called when the status of a resource may have changed. */
+  onSettled(): void;
+}
+
+/** What the resource's reload group provides. */
+export interface PacingHost {
+  /** Starts a pass. */
+  rerun(): void;
+  /** False while the renderer has yet to start the service. */
+  isServiceStarted(): boolean;
+}
+
+interface Content {
+  readonly files: Files;
+  readonly releases: Origin['releases'];
+}
+
+const STAGE_REASONS: Partial<Record<Failure['stage'], string>> = {
+  check: 'failed its check_cmd',
+  reload: 'failed its reload or probe_cmd',
+};
+
+/** Returns why the resource must not take turns, if its loaded templates show a reason. */
+export function findPacingConflict({ rollout, templates }: Resource, cache: TemplateCache): string | undefined {
+  if (rollout === undefined || !templates.some(({ src }) => cache.textsOf(src).some(listsServices))) return undefined;
+  return 'max_parallel cannot be used with a template that lists services, because removing a dead instance must not wait for a turn';
+}
+
+/** Ignores comments, strings, variables and fields. */
+function listsServices(text: string): boolean {
+  const actions = text.match(/\{\{(?![-~\s]*(?:!|\/\*))[^]*?\}\}/g) ?? [];
+  return actions.some((action) =>
+    /[{(|#~\s-](?:services|routes|service(?=\s+[^\s}|)~-]))(?![\w.])/.test(
+      action.replace(/"[^"]*"|`[^`]*`|'[^']*'/g, '""'),
+    ),
+  );
+}
+
+export class Pacing {
+  readonly #resource: Resource;
+  readonly #units: readonly RenderUnit[];
+  readonly #settings: PacingSettings;
+  readonly #host: PacingHost;
+  readonly #log: Logger;
+  readonly #prefixes: readonly string[];
+  readonly #rollout: Rollout<Content>;
+  readonly #closed = new AbortController();
+  #newest: Offer<Content> | undefined;
+  #isStarted = false;
+  /** The ID of the target that the last pass has written, until its reload has ended. */
+  #writing: string | undefined;
+  /** Why the latest values have failed. It can quote them, so the rollout records get only the stage. */
+  #cause: Failure | undefined;
+  #probing: Promise<void> | undefined;
+
+  constructor(resource: Resource, units: readonly RenderUnit[], settings: PacingSettings, host: PacingHost) {
+    const { client, node } = settings.rolloutStore!;
+    const scopes = resource.templates.flatMap((template) => template.scopes);
+    this.#resource = resource;
+    this.#units = units;
+    this.#settings = settings;
+    this.#host = host;
+    this.#log = settings.log;
+    this.#prefixes = [...new Set(scopes.toReversed())].reverse().map((scope) => `${scope}/`);
+    this.#rollout = new Rollout(client, {
+      ...resource.rollout!,
+      instance: node,
+      prefixes: this.#prefixes,
+      ranges: this.#prefixes.flatMap((prefix) => [prefix.slice(0, -1), prefix]),
+      log: settings.log,
+      onRestart: () => host.rerun(),
+      onChange: () => {
+        if (this.#isStarted) settings.onSettled();
+      },
+    });
+  }
+
+  get status(): MemberState | undefined {
+    return this.#isStarted ? this.#rollout.status : undefined;
+  }
+
+  /** Whether the files on disk are older than the last render on purpose. */
+  get isHolding(): boolean {
+    return this.#isStarted && this.#rollout.state.target.id !== this.#newest?.id;
+  }
+
+  /** Whether the service has yet to prove that it works with the files on disk. */
+  get isVerifying(): boolean {
+    const kind = this.#isStarted ? this.#rollout.state.phase.kind : undefined;
+    return kind === 'restarting' || kind === 'curing';
+  }
+
+  /** The releases that the files on disk belong to. */
+  get releases(): Origin['releases'] {
+    return this.#isStarted ? this.#rollout.target.releases : {};
+  }
+
+  /** Set while the last render is the one that this host has failed with. */
+  get failure(): Failure | undefined {
+    const failure = this.#isStarted ? this.#rollout.state.failure : undefined;
+    if (failure === undefined || failure.values.id !== this.#newest?.id) return undefined;
+    const { stage = 'reload', message } = this.#cause ?? {};
+    return { stage, message: `this host ${failure.reason}${message === undefined ? '' : `: ${message}`}` };
+  }
+
+  /** Whether a change of `key` changes the stamps, even if no template reads it. */
+  covers(key: string): boolean {
+    return this.#prefixes.some((prefix) => inScope(prefix.slice(0, -1), key));
+  }
+
+  /** Called after each render. `templateTexts` lets an edited template count as a newer change. */
+  offer(revision: number, templateTexts: readonly string[]): void {
+    const files = this.#units.flatMap(({ wanted }) => wanted.output ?? []);
+    if (files.length < this.#units.length) return;
+    const assignments = (this.#settings.mirror.releases?.assignments ?? []).filter(({ prefix }) =>
+      this.#prefixes.some((own) => own.startsWith(prefix) || prefix.startsWith(own)),
+    );
+    const canaries = assignments.filter(({ canary, canaryError }) => canary !== undefined && canaryError === undefined);
+    const releases = Object.fromEntries(
+      assignments.map((each) => [each.prefix, canaries.includes(each) ? each.canary! : each.stable]),
+    );
+    const local = createHash('sha256').update(JSON.stringify(templateTexts)).digest('hex').slice(0, 16);
+    const origin = { revision, releases, local, canaries: canaries.map(({ prefix }) => prefix) };
+    this.#newest = { id: identifyFiles(files), payload: { files, releases }, origin };
+    if (this.#isStarted) this.#rollout.offer(this.#newest);
+  }
+
+  /** Makes the rollout's target the wanted output of each file. Resolves with false if nothing must be written now. */
+  async admit(): Promise<boolean> {
+    if (this.#newest === undefined || this.#closed.signal.aborted) return false;
+    if (!this.#isStarted) await this.#start(this.#newest);
+    const { target, startedMs } = this.#rollout.state;
+    const isDue = startedMs === undefined;
+    if (isDue) this.#writing = target.id;
+    // Without a turn, only files that were changed by hand are repaired.
+    const isAdmitted = isDue || (!this.isHolding && this.#units.every(({ wanted }) => wanted.output !== undefined));
+    for (const [index, unit] of this.#units.entries()) {
+      if (isAdmitted) unit.wanted.pin(target.payload.files[index]!);
+      else unit.hold();
+    }
+    return isAdmitted;
+  }
+
+  /** Called after each pass. `isCrashing`: the child process keeps exiting. */
+  noteSettled(isCrashing: boolean): void {
+    if (!this.#isStarted) return;
+    const { target, startedMs } = this.#rollout.state;
+    const isDue = this.#units.some(({ state }) => state.isDue);
+    const error = this.#units
+      .map((unit) => unit.status().error)
+      .find((each) => each !== undefined && each.stage !== 'render');
+    if (startedMs === undefined) {
+      // An early reload is delayed by min_reload_interval.
+      if (this.#writing !== target.id || (isDue && error === undefined)) return;
+      this.#writing = undefined;
+      this.#rollout.noteStarted();
+      if (error !== undefined)
+        return this.noteFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
+    }
+    if (!isDue && !isCrashing && error === undefined) this.#confirmHealth(startedMs === undefined);
+  }
+
+  noteFailure(reason: string, cause: Failure): void {
+    if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
+    if (!this.isHolding) this.#cause = cause;
+    void this.#rollout.noteExit({ reason, isClean: false });
+  }
+
+  async close(): Promise<void> {
+    this.#closed.abort();
+    await Promise.all([this.#rollout.close(), this.#probing]);
+  }
+
+  async #start(newest: Offer<Content>): Promise<void> {
+    const onDisk = await readFiles(this.#units, newest.payload.files, this.#settings).catch(() => undefined);
+    const existing = onDisk && { id: onDisk.id, payload: { files: onDisk.files, releases: {} }, origin: undefined };
+    const isRunning = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
+    await this.#rollout.start(newest, {
+      running: isRunning ? existing : undefined,
+      loadFallback: async (baseline) => {
+        const files = baseline && (await renderBaseline(this.#units, newest.payload.files, baseline, this.#settings));
+        return files
+          ? { id: identifyFiles(files), payload: { files, releases: baseline.change.releases }, origin: undefined }
+          : existing;
+      },
+    });
+    this.#isStarted = true;
+    if (!isRunning) return;
+    this.#rollout.noteStarted();
+    this.#confirmHealth(false);
+    if (this.isHolding)
+      this.#log.info({ resource: this.#resource.file }, "the files will be updated in this host's turn");
+  }
+
+  /** `isProbed`: the reload that has just ended has run the probe. */
+  #confirmHealth(isProbed: boolean): void {
+    const hasProbe = this.#resource.reload.probeCommand !== undefined;
+    if (isProbed || !hasProbe) this.#rollout.noteHealth(true);
+    if (hasProbe) this.#probing ??= this.#probe(isProbed).finally(() => (this.#probing = undefined));
+  }
+
+  /** Repeats `probe_cmd` until the service is stable and out of probation. */
+  async #probe(isProbed: boolean): Promise<void> {
+    const { probeCommand, probeTimeoutMs } = this.#resource.reload;
+    const { signal } = this.#closed;
+    if (isProbed) await sleep(PROBE_INTERVAL_MS, signal);
+    for (let failures = 0; !signal.aborted; await sleep(PROBE_INTERVAL_MS, signal)) {
+      const { state } = this.#rollout;
+      const { startedMs } = state;
+      if (startedMs === undefined) continue;
+      if (isStable(state) && performance.now() - startedMs >= PROBATION_MS) return;
+      const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
+      if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
+      failures = ok ? 0 : failures + 1;
+      if (!ok && failures < PROBE_FALL) continue;
+      if (!ok && !this.isHolding) this.#cause = { stage: 'reload', message: 'probe_cmd failed' };
+      this.#rollout.noteHealth(ok);
+    }
+  }
+}

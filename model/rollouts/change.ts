@@ -1,0 +1,67 @@
+/**
+ * Identifies a state of the configuration by revisions alone. A hash would let any reader of the rollout records guess
+ * the values.
+ */
+import { encodeUtf8 } from '../byte-text.ts';
+import { isIntegerUpTo, isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
+import { sha256 } from '../sha256.ts';
+
+/** The latest modification revision and the number of keys in a range. Every put and every deletion changes one of them. */
+export type Stamp = readonly [modRevision: number, count: number];
+
+/** By range: a prefix if it ends with a slash, and otherwise one key. */
+export type Stamps = Readonly<Record<string, Stamp>>;
+
+export interface Change {
+  /** Instances with the same prefixes share a track, and their canaries share another. */
+  readonly track: string;
+  /** The revision at which the values were read. */
+  readonly revision: number;
+  readonly stamps: Stamps;
+  /** The release that the values of each prefix belong to. */
+  readonly releases: Readonly<Record<string, number>>;
+  /** A digest of the inputs that are not in the store, such as templates. */
+  readonly local?: string | undefined;
+}
+
+const CANARY_SUFFIX = '-canary';
+
+export function formatTrack(prefixes: readonly string[], isCanary: boolean): string {
+  return sha256(encodeUtf8(JSON.stringify(prefixes))).slice(0, 12) + (isCanary ? CANARY_SUFFIX : '');
+}
+
+export const isCanaryTrack = (track: string): boolean => track.endsWith(CANARY_SUFFIX);
+
+/** Whether `current` agrees with `stamps` on every range that both have. */
+export function matchesStamps(stamps: Stamps, current: Stamps): boolean {
+  return Object.entries(stamps).every(([range, stamp]) => (current[range] ?? stamp).join() === stamp.join());
+}
+
+export function isSameChange(a: Change | undefined, b: Change | undefined): boolean {
+  if (a === undefined || b === undefined) return false;
+  return a.track === b.track && a.local === b.local && matchesStamps(a.stamps, b.stamps);
+}
+
+/**
+ * Whether a halt of `failed` also stops `change`. It stops the whole group, except for a later change to a range that the
+ * failed instance does not read, such as a canary with the fix.
+ */
+export function isStoppedBy(change: Change, failed: Change): boolean {
+  const isLater = ([range, [modRevision]]: [string, Stamp]): boolean =>
+    !Object.hasOwn(failed.stamps, range) && modRevision > failed.revision;
+  return change.track === failed.track || !Object.entries(change.stamps).some(isLater);
+}
+
+const isCount = (value: unknown): boolean => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
+const isStamp = (value: unknown): boolean => Array.isArray(value) && value.length === 2 && value.every(isCount);
+
+export const isStamps = (value: unknown): value is Stamps =>
+  isRecordOf(value, isStamp) && !Object.hasOwn(value as object, '');
+
+export function isChange(value: unknown): value is Change {
+  if (!isObject(value)) return false;
+  const { track, revision, stamps, releases, local } = value;
+  return (
+    isString(track) && isCount(revision) && isStamps(stamps) && isRecordOf(releases, isCount) && isOptionalString(local)
+  );
+}

@@ -1,0 +1,120 @@
+/** What an instance does about its group: when it restarts, what it starts with, and what it records. All are pure. */
+import { type Change, isCanaryTrack, isSameChange, isStoppedBy } from './change.ts';
+import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import { countAllowedTurns, type RolloutPolicy, YIELD_MS } from './policy.ts';
+import type { Baseline, Halt, MemberState } from './records.ts';
+
+export interface StoredHalt extends Halt {
+  /** The revision at which it was written. */
+  readonly revision: number;
+}
+
+/** The group at one revision. The counts exclude the instance that has read them. */
+export interface Group {
+  readonly members: number;
+  readonly unhealthy: number;
+  readonly turns: number;
+  readonly halts: readonly StoredHalt[];
+  /** By track. */
+  readonly baselines: ReadonlyMap<string, Baseline>;
+}
+
+export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undefined): StoredHalt | undefined {
+  return change && halts.find((halt) => isStoppedBy(change, halt.change));
+}
+
+export type Move =
+  | { readonly kind: 'stay'; readonly untilMs?: number }
+  | { readonly kind: 'cure' }
+  /** Restart again within the turn that the instance holds. */
+  | { readonly kind: 'continue' }
+  /** Join the queue, and ask {@link decideTurn} at its head. */
+  | { readonly kind: 'queue' };
+
+const STAY: Move = { kind: 'stay' };
+
+export function decideMove(state: InstanceState<Values>, group: Group, nowMs: number): Move {
+  const { phase, wanted, target, health, failure, wantedSinceMs } = state;
+  if (wanted.id === target.id || wanted.change === undefined || findHalt(group, wanted.change)) return STAY;
+  if (failure !== undefined && failure.halt !== 'none') return STAY;
+  if (nowMs < wantedSinceMs) return { kind: 'stay', untilMs: wantedSinceMs };
+  if (holdsTurn(state)) {
+    // Several healthy instances must not move to an untested change together.
+    return health.kind !== 'healthy' || group.turns === 0 || isTested(state, group) ? { kind: 'continue' } : STAY;
+  }
+  if (health.kind === 'healthy') return { kind: 'queue' };
+  // The same cure has already failed.
+  if (failure !== undefined) return STAY;
+  if (group.members === 0)
+    return health.kind === 'unknown' && phase.kind !== 'curing' ? { kind: 'queue' } : { kind: 'cure' };
+  if (health.kind === 'unhealthy' || phase.kind === 'curing') return { kind: 'cure' };
+  // A program that is still starting is not unhealthy yet, and must not spread a change that it has just avoided.
+  if (state.isFirstWanted || state.startedMs === undefined) return STAY;
+  const untilMs = state.startedMs + YIELD_MS;
+  return nowMs < untilMs ? { kind: 'stay', untilMs } : { kind: 'cure' };
+}
+
+export type TurnDecision = { readonly kind: 'take' } | { readonly kind: 'wait'; readonly untilMs?: number };
+
+/** For the instance at the head of the queue. */
+export function decideTurn(
+  state: InstanceState<Values>,
+  group: Group,
+  policy: RolloutPolicy,
+  nowMs: number,
+): TurnDecision {
+  const allowed = isTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
+  if (group.turns >= allowed) return { kind: 'wait' };
+  const untilMs = state.wantedSinceMs + YIELD_MS;
+  return group.unhealthy > 0 && nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'take' };
+}
+
+function isTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {
+  const baseline = wanted.change && baselines.get(wanted.change.track);
+  // If the stamps do not explain the difference, the cause is local, and other instances prove nothing about it.
+  return (
+    baseline?.isTested === true &&
+    isSameChange(baseline.change, wanted.change) &&
+    !isSameChange(target.change, wanted.change)
+  );
+}
+
+/** Returns the baseline that the instance should store, if any. */
+export function decideBaseline(state: InstanceState<Values>, group: Group): Baseline | undefined {
+  const { phase, target, wanted, health, hasPassed } = state;
+  const { change } = target;
+  if (change === undefined || health.kind !== 'healthy' || findHalt(group, change)) return undefined;
+  const stored = group.baselines.get(change.track);
+  const isStored = isSameChange(stored?.change, change);
+  if (hasPassed) return isStored && stored?.isTested ? undefined : { change, isTested: true };
+  if (isStored || phase.kind === 'restarting' || phase.kind === 'curing') return undefined;
+  if (stored === undefined) return isCanaryTrack(change.track) ? undefined : { change, isTested: false };
+  // The change did not affect this instance, or the instance started with it.
+  const isNewer = target.id === wanted.id && change.revision > stored.change.revision;
+  return isNewer && isStable(state) ? { change, isTested: false } : undefined;
+}
+
+export type Start =
+  /** `isFirst`: no instance is running, so the baseline no longer describes the group. */
+  | { readonly kind: 'newest'; readonly isFirst: boolean }
+  /** Without `change`, only the instance's own snapshot is left. */
+  | { readonly kind: 'baseline'; readonly change: Change | undefined };
+
+/** `stableTrack` is the track of the instance when it is not a canary. */
+export function decideStart(newest: Change, stableTrack: string, group: Group): Start {
+  const change = group.baselines.get(stableTrack)?.change;
+  if (findHalt(group, newest)) return { kind: 'baseline', change };
+  const isConfirmed = isSameChange(group.baselines.get(newest.track)?.change, newest);
+  if (isConfirmed || change === undefined) return { kind: 'newest', isFirst: false };
+  return group.members === 0 ? { kind: 'newest', isFirst: true } : { kind: 'baseline', change };
+}
+
+export function describeState(state: InstanceState<Values>, group: Pick<Group, 'halts'>): MemberState {
+  const { phase, wanted, target, health, failure } = state;
+  const isBehind = wanted.id !== target.id;
+  if ((isBehind || failure !== undefined) && findHalt(group, wanted.change)) return 'halted';
+  if (holdsTurn(state) || phase.kind === 'curing') return 'restarting';
+  if (phase.kind === 'starting') return 'starting';
+  if (health.kind !== 'healthy') return isBehind && failure === undefined ? 'waiting' : 'unhealthy';
+  return isBehind || failure?.halt === 'pending' ? 'waiting' : 'current';
+}

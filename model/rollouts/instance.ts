@@ -1,0 +1,260 @@
+/**
+ * One instance's part in a rollout, as a pure state machine. decisions.ts adds what the instance does about its group, and
+ * client/rollout runs both.
+ *
+ *     starting --stable--> running --turn--> restarting --stable--> probation --turn--> restarting ...
+ *                             |                  | exit, unhealthy,     | exit
+ *                             | cure             | deadline             |
+ *                             v                  v                      |
+ *                           curing           recovering <---------------+
+ *
+ * `curing` and `recovering` lead back to `running`. An instance is stable once it has been healthy for `minHealthyMs`.
+ *
+ * Invariants:
+ *
+ * 1. A healthy program is stopped for a change only with a turn. The instance keeps the turn until it is stable, whether
+ *    with the new values or with the previous ones, so neither a failure nor a newer change frees a turn early.
+ * 2. A failure that halts the rollout stays `pending` until the store has the halt, and the turn is kept until then.
+ * 3. An instance does not retry the values that it failed with until their halt is gone.
+ * 4. `previous` always names values that the instance ran before the rollout, never those of an unfinished turn.
+ * 5. An instance that was unhealthy before its restart halts nothing.
+ */
+import type { Change } from './change.ts';
+import { PROBATION_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
+
+/** What a program runs with. */
+export interface Values {
+  /** Equal if and only if a switch between them needs no restart. Never leaves the process. */
+  readonly id: string;
+  /** Undefined unless they are known to be the store's values at some revision. */
+  readonly change: Change | undefined;
+}
+
+export type Phase<V> =
+  /** The first run. With `isFallback`, it uses the group's baseline instead of the newest values. */
+  | { readonly kind: 'starting'; readonly isFallback: boolean }
+  | { readonly kind: 'running' }
+  /** Holds a turn, and moves to new values. */
+  | { readonly kind: 'restarting'; readonly previous: V; readonly isAlone: boolean }
+  /** Has completed its turn, but can still halt the rollout. */
+  | { readonly kind: 'probation'; readonly previous: V; readonly isAlone: boolean }
+  /** Holds a turn, and returns to the previous values. */
+  | { readonly kind: 'recovering' }
+  /** Was unhealthy, and moves to new values without a turn. */
+  | { readonly kind: 'curing'; readonly previous: V };
+
+export interface Failure<V> {
+  readonly values: V;
+  readonly previous: V;
+  /** Continues a sentence that starts with the instance's name. */
+  readonly reason: string;
+  readonly halt: 'pending' | 'recorded' | 'none';
+}
+
+export type Health =
+  /** The program has not been healthy since it was started, or has yet to be started. */
+  | { readonly kind: 'unknown' }
+  | { readonly kind: 'healthy'; readonly sinceMs: number; readonly isStable: boolean }
+  | { readonly kind: 'unhealthy' };
+
+export interface InstanceState<V> {
+  readonly phase: Phase<V>;
+  /** The newest valid values. */
+  readonly wanted: V;
+  /** The instance asks for `wanted` from this time on. */
+  readonly wantedSinceMs: number;
+  /** Whether `wanted` is still what the instance found when it started. */
+  readonly isFirstWanted: boolean;
+  /** The values that the program runs, or must be started with. */
+  readonly target: V;
+  /** When the program was started with `target`; undefined until then. */
+  readonly startedMs: number | undefined;
+  readonly health: Health;
+  readonly failure: Failure<V> | undefined;
+  /** Whether a restart with `target` has succeeded, and the group has yet to learn of it. */
+  readonly hasPassed: boolean;
+}
+
+export interface Exit {
+  /** Continues a sentence that starts with the instance's name. */
+  readonly reason: string;
+  readonly isClean: boolean;
+  /** Whether other instances are still moving to the same change, or have failed with it. */
+  readonly isRollingOut: boolean;
+  /** Whether a halt stops the wanted values. */
+  readonly isHalted: boolean;
+}
+
+export type InstanceEvent<V> =
+  | { readonly kind: 'offer'; readonly values: V }
+  /** Moves to `wanted`: with a turn, because the instance is unhealthy, or because it cannot coordinate. */
+  | { readonly kind: 'turn'; readonly isAlone: boolean }
+  | { readonly kind: 'cure' }
+  | { readonly kind: 'bypass' }
+  | { readonly kind: 'started' }
+  | { readonly kind: 'health'; readonly isHealthy: boolean }
+  /** Follows a change to unhealthy, once it is known whether the rollout still lasts. */
+  | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
+  | ({ readonly kind: 'exited' } & Exit)
+  | { readonly kind: 'tick' }
+  | { readonly kind: 'halt-recorded' }
+  /** The halt was resumed, or a newer change has replaced it. */
+  | { readonly kind: 'halt-lifted' }
+  | { readonly kind: 'pass-recorded' };
+
+const RETURNED = 'and returned to its previous values';
+
+export function createInstance<V extends Values>(wanted: V, target: V, nowMs: number): InstanceState<V> {
+  return {
+    phase: { kind: 'starting', isFallback: target.id !== wanted.id },
+    wanted,
+    wantedSinceMs: nowMs,
+    isFirstWanted: true,
+    target,
+    startedMs: undefined,
+    health: { kind: 'unknown' },
+    failure: undefined,
+    hasPassed: false,
+  };
+}
+
+/** The program must be started or restarted with `target` whenever the result has no `startedMs`. */
+export function step<V extends Values>(
+  state: InstanceState<V>,
+  event: InstanceEvent<V>,
+  policy: RolloutPolicy,
+  nowMs: number,
+): InstanceState<V> {
+  const { phase, failure, health } = state;
+  switch (event.kind) {
+    case 'offer':
+      return offer(state, event.values, nowMs);
+    case 'turn':
+      return moveTo(state, state.wanted, { kind: 'restarting', previous: findPrevious(state), isAlone: event.isAlone });
+    case 'cure':
+      return moveTo(state, state.wanted, { kind: 'curing', previous: findPrevious(state) });
+    case 'bypass':
+      return moveTo(state, state.wanted, { kind: 'running' });
+    case 'started':
+      return { ...state, startedMs: nowMs, health: { kind: 'unknown' } };
+    case 'health':
+      if (state.startedMs === undefined || event.isHealthy === (health.kind === 'healthy')) return state;
+      if (event.isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isStable: false } };
+      if (phase.kind === 'restarting') return fail(state, phase.previous, 'became unhealthy');
+      return { ...state, health: { kind: 'unhealthy' } };
+    case 'degraded': {
+      if (phase.kind !== 'probation' || failure !== undefined || !isBlamed(state, event, nowMs)) return state;
+      if (phase.previous.id === state.target.id || state.wanted.id !== state.target.id) return state;
+      // A shared dependency may be the cause, so the instance keeps the new values.
+      const reason = 'became unhealthy after its restart';
+      return { ...state, failure: { values: state.target, previous: phase.previous, reason, halt: 'pending' } };
+    }
+    case 'exited':
+      return state.startedMs === undefined ? state : (blame(state, event, nowMs) ?? revive(state, event));
+    case 'tick':
+      return tick(state, policy, nowMs);
+    case 'halt-recorded':
+      return {
+        ...state,
+        failure: failure?.values.id === state.wanted.id ? { ...failure, halt: 'recorded' } : undefined,
+      };
+    case 'halt-lifted':
+      return { ...state, failure: undefined, wantedSinceMs: nowMs + RETRY_DELAY_MS };
+    case 'pass-recorded':
+      return { ...state, hasPassed: false };
+  }
+}
+
+export const isStable = ({ health }: InstanceState<Values>): boolean => health.kind === 'healthy' && health.isStable;
+
+export function holdsTurn({ phase }: InstanceState<Values>): boolean {
+  return phase.kind === 'restarting' || phase.kind === 'recovering';
+}
+
+/** When the next `tick` is due. */
+export function findNextTickMs(state: InstanceState<Values>, policy: RolloutPolicy): number | undefined {
+  const { health, startedMs } = state;
+  if (health.kind === 'healthy') return health.isStable ? undefined : health.sinceMs + policy.minHealthyMs;
+  const hasDeadline = health.kind === 'unknown' || state.phase.kind !== 'running';
+  if (startedMs === undefined || !hasDeadline || state.phase.kind === 'probation') return undefined;
+  return startedMs + policy.healthyDeadlineMs;
+}
+
+function offer<V extends Values>(state: InstanceState<V>, values: V, nowMs: number): InstanceState<V> {
+  const target = values.id === state.target.id ? values : state.target;
+  if (values.id === state.wanted.id) return { ...state, wanted: values, target };
+  const failure = keepPending(state);
+  return { ...state, wanted: values, wantedSinceMs: nowMs, isFirstWanted: false, target, failure, hasPassed: false };
+}
+
+/** Any other failure concerns only the wanted values. */
+function keepPending<V>({ failure }: InstanceState<V>): Failure<V> | undefined {
+  return failure?.halt === 'pending' ? failure : undefined;
+}
+
+function moveTo<V extends Values>(state: InstanceState<V>, target: V, phase: Phase<V>): InstanceState<V> {
+  const failure = keepPending(state);
+  return { ...state, phase, target, startedMs: undefined, health: { kind: 'unknown' }, failure, hasPassed: false };
+}
+
+function giveUp<V>(state: InstanceState<V>): InstanceState<V> {
+  return { ...state, phase: { kind: 'running' }, health: { kind: 'unhealthy' } };
+}
+
+function findPrevious<V extends Values>({ phase, target }: InstanceState<V>): V {
+  return phase.kind === 'restarting' || phase.kind === 'curing' ? phase.previous : target;
+}
+
+function fail<V extends Values>(state: InstanceState<V>, previous: V, cause: string): InstanceState<V> {
+  const { target: values } = state;
+  // The instance was already returning to these values, so it has no others to try.
+  if (previous.id === values.id) return giveUp(state);
+  const failure: Failure<V> = { values, previous, reason: `${cause} ${RETURNED}`, halt: 'pending' };
+  return { ...moveTo(state, previous, { kind: 'recovering' }), failure };
+}
+
+function isBlamed(state: InstanceState<Values>, event: { readonly isRollingOut: boolean }, nowMs: number): boolean {
+  return event.isRollingOut || nowMs - (state.startedMs ?? nowMs) < PROBATION_MS;
+}
+
+/** Returns undefined if the exit says nothing about a change. */
+function blame<V extends Values>(state: InstanceState<V>, exit: Exit, nowMs: number): InstanceState<V> | undefined {
+  const { phase, target } = state;
+  if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
+  const { previous } = phase;
+  if (phase.kind === 'curing') {
+    const failure: Failure<V> = { values: target, previous, reason: `${exit.reason} ${RETURNED}`, halt: 'none' };
+    const returned = moveTo(state, previous, { kind: 'starting', isFallback: false });
+    return exit.isClean
+      ? undefined
+      : { ...returned, failure: returned.failure ?? (target.id === state.wanted.id ? failure : undefined) };
+  }
+  // Without a group to protect, a clean exit is a job that has finished.
+  if (exit.isClean && phase.isAlone) return undefined;
+  return phase.kind === 'restarting' || isBlamed(state, exit, nowMs) ? fail(state, previous, exit.reason) : undefined;
+}
+
+/** Newer values may cure a crash, as after a password rotation. Any other exit is left to the program's supervisor. */
+function revive<V extends Values>(state: InstanceState<V>, { isClean, isHalted }: Exit): InstanceState<V> {
+  const { phase, target, wanted, failure } = state;
+  if (isClean || wanted.id === target.id || wanted.id === failure?.values.id) return giveUp(state);
+  if (phase.kind === 'starting' && phase.isFallback)
+    return moveTo(state, wanted, { kind: 'starting', isFallback: false });
+  return isHalted ? giveUp(state) : moveTo(state, wanted, { kind: 'curing', previous: target });
+}
+
+function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, nowMs: number): InstanceState<V> {
+  const { phase, health, wanted, target } = state;
+  if (nowMs < (findNextTickMs(state, policy) ?? Number.POSITIVE_INFINITY)) return state;
+  if (health.kind === 'healthy') {
+    const hasPassed =
+      state.hasPassed || ((phase.kind === 'restarting' || phase.kind === 'curing') && wanted.id === target.id);
+    const next: Phase<V> =
+      phase.kind === 'restarting' || phase.kind === 'probation' ? { ...phase, kind: 'probation' } : { kind: 'running' };
+    return { ...state, phase: next, health: { ...health, isStable: true }, hasPassed };
+  }
+  if (phase.kind === 'restarting') return fail(state, phase.previous, 'did not become healthy in time');
+  if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id)
+    return moveTo(state, wanted, { kind: 'starting', isFallback: false });
+  return giveUp(state);
+}

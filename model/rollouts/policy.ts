@@ -1,0 +1,42 @@
+/** The settings of a rollout. */
+
+export interface Parallelism {
+  readonly amount: number;
+  readonly unit: 'instances' | 'percent';
+}
+
+export interface RolloutPolicy {
+  readonly maxParallel: Parallelism;
+  readonly minHealthyMs: number;
+  readonly healthyDeadlineMs: number;
+}
+
+export const DEFAULT_POLICY: RolloutPolicy = {
+  maxParallel: { amount: 25, unit: 'percent' },
+  // nginx avoids a server for 10 s after it has refused a connection.
+  minHealthyMs: 15_000,
+  healthyDeadlineMs: 300_000,
+};
+
+/** A failure this soon after a start is blamed on the new values, even if the rollout has ended. */
+export const PROBATION_MS = 30_000;
+/** Limit on the time for which healthy instances give way to unhealthy ones. */
+export const YIELD_MS = 30_000;
+/** After a resume, the instance that failed lets the others join the queue first. */
+export const RETRY_DELAY_MS = 3_000;
+
+export const PARALLELISM_SYNTAX = 'a positive number of instances, or a percentage from 1% to 100%';
+
+/** Parses `3` or `25%`. */
+export function parseParallelism(value: string | number): Parallelism | undefined {
+  const [, digits, percent] = /^([1-9]\d{0,8})(%?)$/.exec(String(value).trim()) ?? [];
+  const amount = Number(digits);
+  if (digits === undefined || (percent && amount > 100)) return undefined;
+  return { amount, unit: percent ? 'percent' : 'instances' };
+}
+
+export const isUnlimited = ({ amount, unit }: Parallelism): boolean => unit === 'percent' && amount === 100;
+
+export function countAllowedTurns({ amount, unit }: Parallelism, groupSize: number): number {
+  return unit === 'instances' ? amount : Math.max(1, Math.floor((groupSize * amount) / 100));
+}

@@ -1,0 +1,109 @@
+/** Decides which environment a wrapped command runs with. This one applies every change at once; see paced-updater.ts. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Environment } from '../../lib/flags/environment.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { PROBATION_MS } from '../../model/rollouts/policy.ts';
+import type { ChangeAction, CommandConfig } from './command-config.ts';
+
+export type UpdateAction = Exclude<ChangeAction, 'ignore'>;
+
+export class Updater {
+  protected readonly config: CommandConfig;
+  protected readonly log: Logger;
+  /** What the command was last started with. */
+  protected applied: Environment | undefined;
+  protected isHealthy = false;
+  /** Whether the command has been healthy since it was started. */
+  #hasBeenHealthy = false;
+  #startedMs = 0;
+
+  constructor(config: CommandConfig, log: Logger) {
+    this.config = config;
+    this.log = log;
+  }
+
+  /** What the next start must use. */
+  get environment(): Environment {
+    return this.config.value;
+  }
+
+  get revision(): number {
+    return this.config.revision;
+  }
+
+  /** What to do with the running command after a call of `onChange`. */
+  get dueAction(): UpdateAction | undefined {
+    const action = this.config.settings.onChange;
+    return action === 'ignore' || (action === 'restart' && this.runs(this.environment)) ? undefined : action;
+  }
+
+  /** Rejects if the configuration cannot be loaded. */
+  async start(onChange: () => void): Promise<void> {
+    this.config.on('change', onChange);
+    this.config.onEvaluation = () => this.report();
+    await this.load();
+  }
+
+  noteStarted(): void {
+    this.applied = this.environment;
+    this.#startedMs = performance.now();
+    this.isHealthy = false;
+    this.#hasBeenHealthy = false;
+  }
+
+  noteSignaled(): void {}
+
+  noteHealth(isHealthy: boolean): void {
+    this.isHealthy = isHealthy;
+    this.#hasBeenHealthy ||= isHealthy;
+    this.report();
+  }
+
+  /** Resolves with true if a command that has exited by itself should start again with other values. */
+  async recover(status: number, isFirst: boolean): Promise<boolean> {
+    const { config } = this;
+    const { onChange } = config.settings;
+    // A job that has finished must not run twice, but a server may answer the change signal with a clean exit.
+    if (!this.runs(config.value)) return status !== 0 || onChange !== 'restart';
+    // A command that has been restarted is a server, for which any exit is a failure.
+    if ((status === 0 && isFirst) || onChange === 'ignore') return false;
+    const reason = new Error(`the command exited with status ${status}`);
+    const hasFailedToStart = status !== 0 && performance.now() - this.#startedMs < PROBATION_MS;
+    if (!(await config.rejectCanaries(reason)) && !(hasFailedToStart && (await config.rejectDrift(reason))))
+      return false;
+    this.log.error({ status }, 'the command exited with a canary or drifted keys; returning to the stable release');
+    return true;
+  }
+
+  /** The wrapper has received a stop signal. */
+  stop(): void {
+    if (this.applied === undefined) this.config.close();
+  }
+
+  async close(): Promise<void> {
+    await this.config.leave();
+  }
+
+  protected async load(): Promise<void> {
+    const { config, log } = this;
+    config.on('problem', ({ message: reason }) => log.warn({ reason }, 'using the last valid configuration'));
+    await config.start();
+    const { source, revision, emptyPrefixes: prefixes, settings } = config;
+    if (source === 'snapshot') log.warn({ revision }, 'starting from the snapshot');
+    if (prefixes.length > 0 && !settings.allowEmpty) log.warn({ prefixes }, 'some prefixes have no keys');
+    if (settings.onChange === 'ignore') config.close();
+  }
+
+  protected runs(environment: Environment): boolean {
+    return isDeepStrictEqual(this.applied, environment);
+  }
+
+  /** An instance runs a release only once its command has been healthy with it. */
+  protected isServing(environment: Environment): boolean {
+    return this.#hasBeenHealthy && this.runs(environment);
+  }
+
+  protected report(): void {
+    if (this.applied !== undefined && this.isServing(this.config.value)) this.config.evaluation?.report();
+  }
+}
