@@ -21,6 +21,7 @@ import { addPublishCommand } from '../releases/publish-command.ts';
 import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
 import { addStatusCommand } from '../releases/status.ts';
 import { addTransitionCommands } from '../releases/transition-commands.ts';
+import { addResumeCommand } from '../rollouts/resume.ts';
 import { addSchemaCommand } from '../schema/schema.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { widthOf } from '../state/plan.ts';
@@ -48,6 +49,7 @@ export function addConfigCommand(program: Command, context: Context): void {
   const config = program.command('config').description('Manages configuration releases, schemas and secrets');
   addPublishCommand(config, context);
   addTransitionCommands(config, context);
+  addResumeCommand(config, context);
   addStatusCommand(config, context);
   addSchemaCommand(config, context);
   addSealCommand(config, context);

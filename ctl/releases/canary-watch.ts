@@ -1,4 +1,5 @@
 /** Polls everything that decides on a canary, until it has passed or failed. */
+import { ProgressReader } from '../../client/rollout/progress-reader.ts';
 import { isTransient, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { runCommand } from '../../lib/process/command.ts';
@@ -7,6 +8,8 @@ import { loadCanaryChanges } from '../../model/releases/assignment.ts';
 import { type CanaryFault, CanaryMonitor } from '../../model/releases/canary-monitor.ts';
 import type { CanaryState } from '../../model/releases/state.ts';
 import type { Subscriber } from '../../model/releases/subscribers.ts';
+import type { MemberState } from '../../model/rollouts/records.ts';
+import { readIfPermitted } from '../../model/store.ts';
 import { CommandError, type Context } from '../context.ts';
 import { shownKey } from '../state/change-text.ts';
 import { Liveness, ServiceHealth } from './canary-evidence.ts';
@@ -16,6 +19,7 @@ const POLL_MS = 500;
 const CHECK_INTERVAL_MS = 10_000;
 const CHECK_TIMEOUT_MS = 30_000;
 const CHECK_OUTPUT_MAX = 200;
+const IN_ROLLOUT: readonly MemberState[] = ['starting', 'waiting', 'restarting'];
 
 export interface WatchedCanary {
   readonly prefix: ByteString;
@@ -98,7 +102,17 @@ export class CanaryWatch {
     for (const each of subscribers) if (this.#subscribers.has(each.name)) this.#subscribers.set(each.name, each);
     const canaries = [...this.#subscribers.values()];
     const unhealthy = await this.#health.read(canaries);
-    const verdict = this.#monitor.observe(subscribers, unhealthy, performance.now());
+    const { client, call } = this.#context;
+    const groups =
+      (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
+    const members = groups.flatMap((group) => group.members).filter(({ instance }) => this.#subscribers.has(instance));
+    const inRollout = new Set(
+      members.filter(({ state }) => IN_ROLLOUT.includes(state)).map(({ instance }) => instance),
+    );
+    const verdict = this.#monitor.observe(subscribers, unhealthy, performance.now(), inRollout);
+    const halt = members.find((member) => member.release === release && member.halt !== undefined)?.halt;
+    if (halt !== undefined && verdict.kind !== 'failed')
+      return { state, problem: `the rollout of release ${release} halted: ${halt.instance} ${halt.reason}` };
     if (verdict.kind === 'failed') return { state, problem: describeFault(verdict.fault, release, unhealthy) };
     onProgress(verdict.kind === 'healthy' ? Math.min(performance.now() - verdict.sinceMs, periodMs) : 0);
     if (verdict.kind !== 'healthy') return undefined;

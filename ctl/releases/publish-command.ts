@@ -5,6 +5,7 @@ import { ownPrefixAt } from '../../model/prefixes.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { unsupported } from '../output/print.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from '../rollouts/wait.ts';
 import { shownKey } from '../state/change-text.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from './auto-promote.ts';
 import { type EditFlags, readEdits } from './edits.ts';
@@ -12,7 +13,7 @@ import { refuseMistyped } from './mistyped.ts';
 import { type PublishFlags, publish } from './publish.ts';
 import { parsePlace } from './releases.ts';
 
-type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags;
+type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags & WaitFlags;
 
 export function addPublishCommand(config: Command, context: Context): void {
   const command = config.command('publish [args...]');
@@ -22,7 +23,7 @@ export function addPublishCommand(config: Command, context: Context): void {
     .option('--delete <name>', 'delete an option (repeatable)', (name, names: string[]) => [...names, name], [])
     .option('--from <prefix>', 'copy the named options from this prefix; db/* matches everything under db/')
     .option('--canary <selector>', 'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2)');
-  addAutoPromoteFlags(command)
+  addWaitFlags(addAutoPromoteFlags(command))
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
     .option('--force', 'overwrite drift (changes made outside a release) when publishing <prefix>@N')
     .option('--keys-only', 'hide values, which may contain secrets')
@@ -60,6 +61,7 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
   const start = (lease: bigint) => publish(context, { place, edits, flags, lease });
   if (promoteAfter === undefined || flags.plan === true) await start(0n);
   else await autoPromote(context, place.prefix, promoteAfter, start);
+  await waitForRollout(context, place.prefix, flags);
 }
 
 /** Throws a CommandError for a prefix with keys that Roster's programs write. */

@@ -1,12 +1,14 @@
 /** config status: which release each program runs, and why some do not run what they should. */
 import type { Command } from 'commander';
-import type { ByteString } from '../../core/util/bytes.ts';
+import { ProgressReader } from '../../client/rollout/progress-reader.ts';
+import { type ByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { findDrift } from '../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../model/releases/state.ts';
 import { isInSync, type Subscriber } from '../../model/releases/subscribers.ts';
+import { type GroupProgress, isRollingOut, listUncoordinated } from '../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../model/store.ts';
 import { warnOfScope } from '../access/own-permissions.ts';
 import { ReadableStore } from '../access/readable-store.ts';
@@ -15,6 +17,8 @@ import { takesBytes } from '../input.ts';
 import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
+import { describeGroup, toGroupJson } from '../rollouts/wording.ts';
+import { listNames } from '../services/wording.ts';
 import { shownKey } from '../state/change-text.ts';
 import { refuseMistyped } from './mistyped.ts';
 import { loadConfiguration, openReader, parsePlace } from './releases.ts';
@@ -25,7 +29,7 @@ const DIFFERS = 2;
 export function addStatusCommand(config: Command, context: Context): void {
   takesBytes(config.command('status [args...]'))
     .usage('[<prefix>] [options]')
-    .description('Shows which release each instance is running; exits with code 2 if any instance is out of sync')
+    .description("Shows each instance's release and any rollout; exits with code 2 if any instance is out of sync")
     .option('--all', 'list all instances, including those that are in sync')
     .action((args: string[], { all = false }: { all?: boolean }) => status(context, args, all));
 }
@@ -43,20 +47,48 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnOfScope(context, 'configurations');
   const rows: object[] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
+  const progress = new ProgressReader(context.client, context.call, store);
+  const allGroups = (await readIfPermitted(store, progress.read(isOverview ? '' : prefixes[0]!))) ?? [];
+  const isUnder = (prefix: ByteString, group: GroupProgress): boolean =>
+    utf8ToByteString(group.prefix).startsWith(prefix);
+  if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = DIFFERS;
   for (const prefix of prefixes) {
+    const groups = isOverview ? allGroups.filter((group) => isUnder(prefix, group)) : allGroups;
     const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
     if (configuration === undefined || configuration.isDamaged) context.exitCode = DIFFERS;
     if (configuration === undefined) continue;
+    if (configuration.kind === 'unreleased' && groups.flatMap(describeGroup).length > 0) {
+      if (format === 'json') rows.push(formatJson(configuration, [], groups));
+      else for (const line of groups.flatMap(describeGroup)) context.print(line);
+      continue;
+    }
     if (configuration.kind === 'unreleased')
       throw explainUnreleased(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
     findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = findSubscribers(configuration);
     if (!subscribers.every(isInSync)) context.exitCode = DIFFERS;
-    if (format === 'json') rows.push(formatJson(configuration, subscribers));
+    if (format === 'json') rows.push(formatJson(configuration, subscribers, groups));
     else {
       if (isOverview) context.print(shownKey(prefix));
-      for (const line of formatLines(configuration, subscribers, all)) context.print(isOverview ? `  ${line}` : line);
+      const lines = [...formatLines(configuration, subscribers, all), ...groups.flatMap(describeGroup)];
+      for (const line of lines) context.print(isOverview ? `  ${line}` : line);
     }
+    const uncoordinated = listUncoordinated(subscribers, allGroups).map(({ name }) => name);
+    if (uncoordinated.length > 0)
+      context.warn(
+        printable(
+          `Warning: these instances of ${shownKey(prefix)} restart without waiting for their turn: ${listNames(uncoordinated)}`,
+        ),
+      );
+  }
+  // A rollout needs no release.
+  for (const group of isOverview ? allGroups : []) {
+    const lines = describeGroup(group);
+    if (lines.length === 0 || prefixes.some((prefix) => isUnder(prefix, group))) continue;
+    const prefix = utf8ToByteString(group.prefix);
+    if (format === 'json')
+      rows.push({ prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] });
+    else for (const line of [shownKey(prefix), ...lines.map((each) => `  ${each}`)]) context.print(line);
   }
   if (format === 'json') context.print(JSON.stringify(isOverview ? rows : rows[0]));
   else if (prefixes.length === 0)
@@ -105,8 +137,13 @@ function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {
   return `${start} because it rejected release ${rejection.release}: ${rejection.why}`;
 }
 
-function formatJson(configuration: Configuration, subscribers: readonly Subscriber[]): object {
-  const formatKey = (key: ByteString) => keyJson(byteStringToText(key));
+const formatKey = (key: ByteString): ReturnType<typeof keyJson> => keyJson(byteStringToText(key));
+
+function formatJson(
+  configuration: Configuration,
+  subscribers: readonly Subscriber[],
+  groups: readonly GroupProgress[],
+): object {
   return {
     prefix: formatKey(configuration.prefix),
     release: getStableRelease(configuration),
@@ -119,5 +156,6 @@ function formatJson(configuration: Configuration, subscribers: readonly Subscrib
       refuses: rejection,
     })),
     changed: findDrift(configuration).map(formatKey),
+    ...(groups.length > 0 && { rollouts: groups.map(toGroupJson) }),
   };
 }

@@ -10,6 +10,7 @@ import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from '../rollouts/wait.ts';
 import { shellKey, shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
 import { integer } from '../v3/numbers.ts';
@@ -18,31 +19,46 @@ import { refuseMistyped } from './mistyped.ts';
 import { endCanary, type PublishFlags, publish } from './publish.ts';
 import { loadConfiguration, openReader, openStore, parsePlace, requireRelease } from './releases.ts';
 
+type RollbackFlags = PublishFlags & { to?: number };
+
 export function addTransitionCommands(config: Command, context: Context): void {
-  const add = (name: string, description: string, usage = '<prefix>[@N] [options]'): Command =>
-    takesBytes(config.command(`${name} [args...]`))
-      .usage(usage)
+  const add = <Flags>(
+    name: string,
+    description: string,
+    run: (state: Configuration & ReleasedState, flags: Flags) => Promise<unknown>,
+  ): Command => {
+    const command = takesBytes(config.command(`${name} [args...]`))
+      .usage(name === 'rollback' ? '<prefix> [options]' : '<prefix>[@N] [options]')
       .description(description);
+    return addWaitFlags(command).action(async (args: string[], flags: Flags & WaitFlags) => {
+      const state = await load(context, name, args);
+      await run(state, flags);
+      await waitForRollout(context, state.prefix, flags);
+    });
+  };
   const addWriting = (command: Command): Command =>
     command
       .option('--plan', 'preview the changes; exit with code 2 if there are any')
       .option('--force', 'overwrite all drift (changes made outside a release)')
       .option('--keys-only', 'hide values, which may contain secrets');
-  addWriting(add('promote', 'Rolls out the canary release to all instances; with @N, only if it is release N')).action(
-    async (args: string[], flags: PublishFlags) => promote(context, await load(context, 'promote', args), flags),
-  );
-  add('abort', 'Returns the canary instances to the stable release; with @N, only if the canary is release N').action(
-    async (args: string[]) => {
-      const state = requireCanary(await load(context, 'abort', args));
-      await endCanary(context, state, state.record.release, {});
-    },
-  );
-  const rollback = add('rollback', 'Restores the values of an earlier release, as a new release', '<prefix> [options]');
   addWriting(
-    rollback.option('--to <n>', 'release number (default: the previous stable release)', integer('to')),
-  ).action(async (args: string[], flags: PublishFlags & { to?: number }) =>
-    rollBack(context, await load(context, 'rollback', args), flags).catch(rethrowForUser),
+    add(
+      'promote',
+      'Rolls out the canary release to all instances; with @N, only if it is release N',
+      (state, flags: PublishFlags) => promote(context, state, flags),
+    ),
   );
+  add(
+    'abort',
+    'Returns the canary instances to the stable release; with @N, only if the canary is release N',
+    (state) => endCanary(context, requireCanary(state), state.record.release, {}),
+  );
+  const rollback = add(
+    'rollback',
+    'Restores the values of an earlier release, as a new release',
+    (state, flags: RollbackFlags) => rollBack(context, state, flags).catch(rethrowForUser),
+  );
+  addWriting(rollback.option('--to <n>', 'release number (default: the previous stable release)', integer('to')));
 }
 
 async function load(
@@ -93,7 +109,7 @@ function describeFailure(failure: CanaryFailure): string {
   return `${plural(failure.names.length, 'canary instance')} did not apply this release`;
 }
 
-async function rollBack(context: Context, state: ReleasedState, flags: PublishFlags & { to?: number }): Promise<void> {
+async function rollBack(context: Context, state: ReleasedState, flags: RollbackFlags): Promise<void> {
   assertNoCanary(state);
   const { prefix, record } = state;
   const name = shownKey(prefix);

@@ -13,8 +13,7 @@ export type Verdict<T> =
   | { readonly state: 'done'; readonly result: T }
   | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
-export function timeoutOption(): Option {
-  const description = `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)})`;
+export function timeoutOption(description = `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)})`): Option {
   return new Option('--timeout <duration>', description).argParser((text) => {
     const ms = parseDuration(text);
     if (ms === undefined || ms > TIMEOUT_MS_MAX)

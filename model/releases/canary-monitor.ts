@@ -20,6 +20,8 @@ export type CanaryVerdict =
   | { readonly kind: 'waiting'; readonly names: readonly string[] }
   | { readonly kind: 'healthy'; readonly sinceMs: number };
 
+type Names = Pick<ReadonlySet<string>, 'has'>;
+
 /** An interruption is tolerated once, while the instance applies the release. */
 interface Interruption {
   count: number;
@@ -56,8 +58,16 @@ export class CanaryMonitor {
     }
   }
 
-  /** `unhealthy` names the instances whose service fails its health check. Instances that join later can only reject. */
-  observe(subscribers: readonly Subscriber[], unhealthy: { has(name: string): boolean }, nowMs: number): CanaryVerdict {
+  /**
+   * `unhealthy` names the instances whose service fails its health check, and `inRollout` those that are waiting for their
+   * turn or restarting, which has its own deadline. Instances that join later can only reject.
+   */
+  observe(
+    subscribers: readonly Subscriber[],
+    unhealthy: Names,
+    nowMs: number,
+    inRollout: Names = new Set(),
+  ): CanaryVerdict {
     for (const { name, rejection } of subscribers) {
       if (rejection?.release === this.#release)
         return { kind: 'failed', fault: { kind: 'rejected', name, why: rejection.why } };
@@ -66,7 +76,9 @@ export class CanaryMonitor {
     const waiting: string[] = [];
     let sinceMs = 0;
     for (const [name, tracked] of this.#canaries) {
-      const kind = this.#update(tracked, byName.get(name), unhealthy.has(name), nowMs);
+      const isExcused = inRollout.has(name) && byName.get(name)?.runs !== this.#release;
+      if (isExcused) tracked.pendingSinceMs = undefined;
+      const kind = this.#update(tracked, byName.get(name), !isExcused && unhealthy.has(name), nowMs);
       if (kind !== undefined) return { kind: 'failed', fault: { kind, name } };
       if (tracked.readySinceMs === undefined) waiting.push(name);
       else sinceMs = Math.max(sinceMs, tracked.readySinceMs);

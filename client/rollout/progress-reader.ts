@@ -1,0 +1,68 @@
+/** Reads the rollouts under a configuration for its operators. */
+import { utf8ToByteString } from '../../core/util/bytes.ts';
+import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
+import type { Stamps } from '../../model/rollouts/change.ts';
+import {
+  type GroupProgress,
+  type ReportedHalt,
+  summarizeRollouts,
+  withoutResumed,
+} from '../../model/rollouts/progress.ts';
+import { formatResumed, formatResumeKey, parseResumed } from '../../model/rollouts/records.ts';
+import { listEntries, readIfPermitted, type Store } from '../../model/store.ts';
+import type { CallOptions, EtcdClient } from '../api.ts';
+import { ClientStore } from '../model-store.ts';
+import { isSuperseded, readStamps } from './stamps.ts';
+
+export class ProgressReader {
+  readonly #client: EtcdClient;
+  readonly #call: CallOptions;
+  readonly #store: Store;
+
+  constructor(client: EtcdClient, call: CallOptions, store: Store = new ClientStore(client, call)) {
+    this.#client = client;
+    this.#call = call;
+    this.#store = store;
+  }
+
+  /** Omits the halts that are over, also if no instance is running to remove them. `prefix` is a byte string. */
+  async read(prefix: string): Promise<GroupProgress[]> {
+    const groups: GroupProgress[] = [];
+    for (const group of summarizeRollouts(await listEntries(this.#store, SUBSCRIBERS_PREFIX + prefix))) {
+      const halts: ReportedHalt[] = [];
+      const { halts: unresumed } =
+        group.halts.length === 0 ? group : withoutResumed(group, await this.#readResumed(group.prefix));
+      for (const halt of unresumed) {
+        if (halt.record === undefined || !(await isSuperseded(this.#client, halt.record.change, this.#call)))
+          halts.push(halt);
+      }
+      groups.push({ ...group, halts });
+    }
+    return groups;
+  }
+
+  /** The current stamps of everything that the members have reported on. */
+  readStamps(groups: readonly GroupProgress[]): Promise<Stamps> {
+    const ranges = groups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
+    return readStamps(this.#client, [...new Set(ranges)], 0, this.#call);
+  }
+
+  /** Lifts the halts that the groups' own records show. */
+  async resume(prefix: string): Promise<void> {
+    // Halts that were resumed earlier stay in the list for as long as their records exist.
+    const groups = summarizeRollouts(await listEntries(this.#store, SUBSCRIBERS_PREFIX + prefix));
+    const ids = new Map<string, string[]>();
+    for (const { prefix: own, halts } of groups) {
+      for (const { record } of halts) if (record !== undefined) ids.set(own, [...(ids.get(own) ?? []), record.id]);
+    }
+    for (const [own, resumed] of ids) {
+      const write = { key: utf8ToByteString(formatResumeKey(own)), value: utf8ToByteString(formatResumed(resumed)) };
+      await this.#store.commit({ conditions: [], writes: [write] });
+    }
+  }
+
+  async #readResumed(prefix: string): Promise<readonly string[]> {
+    const found = await readIfPermitted(this.#store, this.#store.get([utf8ToByteString(formatResumeKey(prefix))]));
+    return parseResumed(found?.entries[0]?.value ?? '');
+  }
+}

@@ -1,0 +1,174 @@
+/** `--wait`: polls the instances' reports until a change has reached all of them, or cannot. */
+import type { Command } from 'commander';
+import { ProgressReader } from '../../client/rollout/progress-reader.ts';
+import { isTransient, RosterError } from '../../core/errors.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
+import { findDrift } from '../../model/releases/plan.ts';
+import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../model/releases/state.ts';
+import { REPORT_DELAY_MS, type Tally, tallyRollout } from '../../model/rollouts/completion.ts';
+import type { GroupProgress } from '../../model/rollouts/progress.ts';
+import { CommandError, type Context, Exit } from '../context.ts';
+import { printable } from '../output/columns.ts';
+import { ProgressBar } from '../output/progress-bar.ts';
+import { keyJson } from '../output/text.ts';
+import { openReader } from '../releases/releases.ts';
+import { timeoutOption } from '../services/wait-until.ts';
+import { listNames } from '../services/wording.ts';
+import { shellKey, shownKey } from '../state/change-text.ts';
+import { plural } from '../state/plan.ts';
+import { describeHalt, formatCount, suggestResume } from './wording.ts';
+
+const POLL_MIN_MS = 500;
+const POLL_MAX_MS = 10_000;
+const DEFAULT_TIMEOUT_MS = 3_600_000;
+
+export interface WaitFlags {
+  wait?: boolean;
+  timeout?: number;
+  plan?: boolean;
+}
+
+interface Result extends Tally {
+  readonly state: ReleaseState;
+  readonly groups: readonly GroupProgress[];
+}
+
+export function addWaitFlags(command: Command): Command {
+  return command
+    .option('--wait', 'wait until every instance runs the new values; exit with code 1 if the rollout fails')
+    .addOption(timeoutOption('with --wait: how long to wait (default: 1h)'))
+    .hook('preAction', () => {
+      const { wait, timeout } = command.opts<WaitFlags>();
+      if (timeout !== undefined && !wait) throw new CommandError('--timeout requires --wait', Exit.BAD_ARGUMENTS);
+    });
+}
+
+/** Does nothing without `--wait`. Must be called right after the change. */
+export async function waitForRollout(context: Context, prefix: ByteString, flags: WaitFlags): Promise<void> {
+  if (!flags.wait || flags.plan) return;
+  const startMs = performance.now();
+  const bar = new ProgressBar(context.io.stderr, 'updated');
+  const result = await poll(context, prefix, startMs + (flags.timeout ?? DEFAULT_TIMEOUT_MS), bar).finally(() =>
+    bar.end(),
+  );
+  const elapsedMs = performance.now() - startMs;
+  const failure = explainFailure(prefix, result);
+  if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
+  else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
+  if (failure !== undefined) throw new CommandError(failure);
+}
+
+/** Resolves with a pending result if time runs out. */
+async function poll(context: Context, prefix: ByteString, endMs: number, bar: ProgressBar): Promise<Result> {
+  const { client, call } = context;
+  const reader = openReader(context);
+  const progress = new ProgressReader(client, call);
+  const startMs = performance.now();
+  const first = await reader.readConfiguration(prefix);
+  const canary = getCanaryRelease(first);
+  const hasDrift = first.kind === 'unreleased' || findDrift(first).length > 0;
+  const observe = async (): Promise<Result> => {
+    const state = await reader.readState(prefix);
+    if (getStableRelease(state) !== getStableRelease(first) || getCanaryRelease(state) !== canary)
+      throw new CommandError(
+        `another client changed the release of ${shownKey(prefix)} before the rollout was complete`,
+      );
+    const subscribers = await reader.readSubscribers(state);
+    const groups = await progress.read(prefix);
+    const stamps = await progress.readStamps(groups);
+    const elapsedMs = performance.now() - startMs;
+    const tally = tallyRollout({ groups, subscribers, stamps, canary, hasDrift, revision: first.revision, elapsedMs });
+    // Instances that take no turns start to report with the first release.
+    const isEarly =
+      tally.completion.kind === 'complete' && getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS;
+    return { ...tally, ...(isEarly && { completion: { kind: 'pending' } }), state, groups };
+  };
+  let last: Result | undefined;
+  for (;;) {
+    const pollStartMs = performance.now();
+    const result = await observe().catch((error: unknown) => {
+      if (!(error instanceof RosterError) || !isTransient(error) || performance.now() >= endMs) throw error;
+      context.warnOnce('Warning: the cluster is unreachable; still waiting');
+    });
+    const nowMs = performance.now();
+    if (result && (result.completion.kind !== 'pending' || nowMs >= endMs)) return result;
+    if (result) showProgress(context, bar, result, last);
+    last = result ?? last;
+    await sleep(Math.min(Math.max(POLL_MIN_MS, 4 * (nowMs - pollStartMs)), POLL_MAX_MS, endMs - nowMs), call.signal);
+    call.signal.throwIfAborted();
+  }
+}
+
+const countDone = ({ total, pending }: Tally): number => Math.max(0, total - pending.length);
+
+function showProgress(context: Context, bar: ProgressBar, result: Result, last: Result | undefined): void {
+  const [done, { total }] = [countDone(result), result];
+  if (last !== undefined && total < last.total)
+    context.warn(`Warning: ${plural(last.total - total, 'instance')} stopped reporting`);
+  if (total === 0) return;
+  bar.show(done, total, String);
+  const isNews = last === undefined || done !== countDone(last) || total !== last.total;
+  // A pipeline's log has no progress bar.
+  if (isNews && !('isTTY' in context.io.stderr && context.io.stderr.isTTY))
+    context.warn(`Waiting: ${formatCount(done, total)} updated.`);
+}
+
+function describeSuccess({ groups, total, unpaced }: Result, elapsedMs: number): string[] {
+  const names = groups.filter(({ members }) => members.length > 0).map(({ group }) => group);
+  const seconds = Math.round(elapsedMs / 1_000);
+  const time = seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m ${seconds % 60}s`;
+  const subject = names.length === 0 ? 'Rolled out' : `Rolled out to ${printable(listNames(names))}`;
+  return [
+    `${subject}: ${formatCount(total, total)} updated (${time}).`,
+    ...(unpaced === 0 ? [] : [`Not coordinated: ${plural(unpaced, 'instance')}, which applied the change at once.`]),
+  ];
+}
+
+function explainFailure(prefix: ByteString, result: Result): string | undefined {
+  const { completion, state, total, pending } = result;
+  const count = formatCount(countDone(result), total);
+  const names = printable(listNames(pending));
+  const command = state.kind === 'canary' ? 'abort' : 'rollback';
+  const canUndo = state.kind === 'canary' || (state.kind === 'stable' && state.record.previous > 0);
+  const undo = canUndo ? `\n  To undo:      rosterctl config ${command} ${shellKey(prefix)}` : '';
+  switch (completion.kind) {
+    case 'complete':
+      return undefined;
+    case 'halted':
+      return `the rollout halted after ${count}: ${describeHalt(completion.halt)}.${undo}\n  To continue:  ${suggestResume(completion.group)}`;
+    case 'rejected':
+      return `${printable(`${completion.instance} rejected the change: ${completion.why}`)}${undo}`;
+    case 'unhealthy':
+      return `${count} updated; still unhealthy: ${names}${undo}`;
+    case 'unconfirmable':
+      return `${count} updated; the others report only releases, so publish the change as one: ${names}`;
+    case 'no-instances':
+      return `no instance reports on ${shownKey(prefix)}, so the change is stored but not confirmed`;
+    case 'pending':
+      return `timed out with ${count} updated${pending.length > 0 ? `; waiting for ${names}` : ''}. The rollout continues.`;
+  }
+}
+
+function toJson(prefix: ByteString, result: Result, elapsedMs: number): object {
+  const { completion, state, total, pending, unpaced } = result;
+  const { instance, reason } =
+    completion.kind === 'halted'
+      ? completion.halt
+      : completion.kind === 'rejected'
+        ? { ...completion, reason: completion.why }
+        : { instance: undefined, reason: undefined };
+  return {
+    prefix: keyJson(byteStringToText(prefix)),
+    release: getCanaryRelease(state) ?? getStableRelease(state),
+    rollout: completion.kind === 'pending' ? 'timeout' : completion.kind,
+    updated: countDone(result),
+    total,
+    pending,
+    uncoordinated: unpaced,
+    instance,
+    reason,
+    seconds: Math.round(elapsedMs / 1_000),
+  };
+}

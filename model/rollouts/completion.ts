@@ -1,0 +1,100 @@
+/** Decides for `--wait` whether a change has reached every instance that reports. It has no clock and does no I/O. */
+import { isInSync, type Subscriber } from '../releases/subscribers.ts';
+import { isCanaryTrack, matchesStamps, type Stamps } from './change.ts';
+import { type GroupProgress, listUnpaced, type ReportedHalt } from './progress.ts';
+import type { Member } from './records.ts';
+
+/** Reports that are older than the change count only after this time, in which instances replace them. */
+export const REPORT_DELAY_MS = 5_000;
+
+export interface Observation {
+  readonly groups: readonly GroupProgress[];
+  readonly subscribers: readonly Subscriber[];
+  /** The current stamps of the ranges that the members read. */
+  readonly stamps: Stamps;
+  /** During a canary, only its instances are awaited. */
+  readonly canary: number | undefined;
+  /** Whether the keys differ from the release, so that its number proves nothing. */
+  readonly hasDrift: boolean;
+  /** The store's revision after the change, and the time since. */
+  readonly revision: number;
+  readonly elapsedMs: number;
+}
+
+export type Completion =
+  | { readonly kind: 'complete' | 'pending' | 'no-instances' }
+  | { readonly kind: 'halted'; readonly group: GroupProgress; readonly halt: ReportedHalt }
+  | { readonly kind: 'rejected'; readonly instance: string; readonly why: string }
+  /** Every other instance is updated. */
+  | { readonly kind: 'unhealthy' | 'unconfirmable' };
+
+export interface Tally {
+  readonly completion: Completion;
+  readonly total: number;
+  /** The names of the instances that are not known to run the new values. */
+  readonly pending: readonly string[];
+  /** The number of instances that take no turns. */
+  readonly unpaced: number;
+}
+
+export function tallyRollout(observation: Observation): Tally {
+  const { groups, canary, stamps, hasDrift } = observation;
+  const subscribers = observation.subscribers.filter(({ due }) => canary === undefined || due === canary);
+  const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
+  const isAwaited = ({ instance }: Member): boolean => canary === undefined || byName.has(instance);
+  const hasRead = ({ instance, stamps: own, release }: Member): boolean => {
+    const ranges = Object.keys(own).filter((range) => Object.hasOwn(stamps, range));
+    const due = byName.get(instance)?.due;
+    return ranges.length > 0 && matchesStamps(own, stamps) && (release === undefined || (due ?? release) === release);
+  };
+  const behind = groups
+    .flatMap(({ records }) => records)
+    .filter((each) => isAwaited(each) && !(each.state === 'current' && hasRead(each)));
+  const unpaced = listUnpaced(subscribers, groups);
+  const unconfirmable = hasDrift ? unpaced : [];
+  const lagging = subscribers.filter((subscriber) => !isInSync(subscriber));
+  const pending = [
+    ...new Set([...behind.map(({ instance }) => instance), ...[lagging, unconfirmable].flat().map(({ name }) => name)]),
+  ];
+  const total = groups.flatMap(({ members }) => members.filter(isAwaited)).length + unpaced.length;
+
+  const unhealthy = new Set(
+    behind.filter((each) => each.state === 'unhealthy' && hasRead(each)).map(({ instance }) => instance),
+  );
+  const stuck = new Set([...unhealthy, ...unconfirmable.map(({ name }) => name)]);
+  const isSettled = observation.elapsedMs >= REPORT_DELAY_MS;
+  const decide = (): Completion => {
+    const failure = findFailure({ ...observation, subscribers }, stuck);
+    if (failure !== undefined) return failure;
+    if (total === 0) return { kind: isSettled ? 'no-instances' : 'pending' };
+    if (pending.length === 0) return { kind: groups.some(({ turns }) => turns > 0) ? 'pending' : 'complete' };
+    if (!isSettled || !pending.every((name) => stuck.has(name))) return { kind: 'pending' };
+    return { kind: unhealthy.size > 0 ? 'unhealthy' : 'unconfirmable' };
+  };
+  return { completion: decide(), total, pending, unpaced: unpaced.length };
+}
+
+/** A rejection by one of `stuck` does not stop the others. */
+function findFailure(
+  { groups, subscribers, canary, revision, elapsedMs }: Observation,
+  stuck: ReadonlySet<string>,
+): Completion | undefined {
+  const counts = (writtenAt: number): boolean => writtenAt > revision || elapsedMs >= REPORT_DELAY_MS;
+  for (const group of groups) {
+    // A canary can fix a halted release.
+    const halts = group.halts.filter(
+      ({ record }) => canary === undefined || record === undefined || isCanaryTrack(record.change.track),
+    );
+    const halt = halts.find((each) => each.record !== undefined || counts(each.revision));
+    if (halt !== undefined) return { kind: 'halted', group, halt };
+  }
+  // The member record of a paced instance tells whether its failure matters.
+  const busy = new Set(
+    groups.flatMap(({ members }) => members.filter(({ state }) => state !== 'current').map(({ instance }) => instance)),
+  );
+  for (const { name, due, rejection, entry } of subscribers) {
+    if (rejection?.release === due && counts(entry.modRevision) && !busy.has(name) && !stuck.has(name))
+      return { kind: 'rejected', instance: name, why: rejection.why };
+  }
+  return undefined;
+}

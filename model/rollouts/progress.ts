@@ -1,0 +1,121 @@
+/** The operator's side: how far each group under a configuration has come, and what has halted it. */
+import { type ByteText, decodeUtf8 } from '../byte-text.ts';
+import type { Subscriber } from '../releases/subscribers.ts';
+import type { Entry } from '../store.ts';
+import type { Change } from './change.ts';
+import {
+  ABANDONED_REASON,
+  formatGroupPrefix,
+  type GroupName,
+  type Member,
+  parseHalt,
+  parseMember,
+  parseRecordKey,
+  parseTurn,
+} from './records.ts';
+
+export interface ReportedHalt {
+  readonly instance: string;
+  /** Continues a sentence that starts with the instance's name. */
+  readonly reason: string;
+  readonly revision: number;
+  /** Undefined if the group belongs to another prefix, whose publishers can resume it. */
+  readonly record: { readonly id: string; readonly change: Change } | undefined;
+}
+
+export interface GroupProgress extends GroupName {
+  /** One for each process, sorted by name. */
+  readonly members: readonly Member[];
+  /** Includes the copies that members keep under their other prefixes, which have other stamps. */
+  readonly records: readonly Member[];
+  /** The restarts in progress. */
+  readonly turns: number;
+  readonly halts: readonly ReportedHalt[];
+}
+
+interface Collected extends GroupName {
+  readonly members: Map<string, Member>;
+  readonly records: Member[];
+  readonly halts: ReportedHalt[];
+  readonly held: Map<string, ReportedHalt | undefined>;
+  readonly alive: Set<string>;
+  hasOwnMembers: boolean;
+}
+
+type Stored = Pick<Entry, 'key' | 'value' | 'modRevision'>;
+
+const toText = (bytes: ByteText): string => decodeUtf8(bytes) ?? '';
+
+/** Skips entries that are no valid rollout records. The halts include resumed ones; see {@link withoutResumed}. */
+export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
+  const groups = new Map<string, Collected>();
+  const find = ({ prefix, group }: GroupName): Collected => {
+    const id = formatGroupPrefix({ prefix, group });
+    const empty = { members: new Map(), records: [], halts: [], held: new Map(), alive: new Set<string>() };
+    if (!groups.has(id)) groups.set(id, { prefix, group, ...empty, hasOwnMembers: false });
+    return groups.get(id)!;
+  };
+  for (const { key, value, modRevision: revision } of entries) {
+    const place = parseRecordKey(toText(key));
+    if (place === undefined) continue;
+    const { section, name } = place;
+    if (section === 'members' || section === 'readers') {
+      const member = parseMember(toText(value));
+      if (member === undefined) continue;
+      // Anyone who reads a shared prefix can write a copy, so only a key's own place identifies its group.
+      const group = find(section === 'members' ? place : member);
+      group.records.push(member);
+      group.hasOwnMembers ||= section === 'members';
+      if (section === 'members' || !group.members.has(name)) group.members.set(name, member);
+    } else if (section === 'alive') find(place).alive.add(name);
+    else if (section === 'held') {
+      const turn = parseTurn(toText(value));
+      find(place).held.set(name, turn && { instance: turn.instance, reason: ABANDONED_REASON, revision, record: turn });
+    } else if (section === 'halts') {
+      const halt = parseHalt(toText(value));
+      if (halt?.change.track === name)
+        find(place).halts.push({ instance: halt.instance, reason: halt.reason, revision, record: halt });
+    }
+  }
+  return [...groups].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => toProgress(group));
+}
+
+function toProgress({ prefix, group, members, records, halts, held, alive, hasOwnMembers }: Collected): GroupProgress {
+  const abandoned = [...held].flatMap(([name, halt]) => (alive.has(name) ? [] : (halt ?? [])));
+  const copied = hasOwnMembers ? undefined : records.find(({ halt }) => halt !== undefined)?.halt;
+  return {
+    prefix,
+    group,
+    members: [...members.values()].sort((a, b) => a.instance.localeCompare(b.instance, 'en', { numeric: true })),
+    records,
+    turns: alive.size,
+    halts: [...halts, ...abandoned, ...(copied === undefined ? [] : [{ ...copied, record: undefined }])],
+  };
+}
+
+/** Instances remove a resumed halt, but none may be running. */
+export function withoutResumed(group: GroupProgress, resumed: readonly string[]): GroupProgress {
+  return { ...group, halts: group.halts.filter(({ record }) => record === undefined || !resumed.includes(record.id)) };
+}
+
+/** Instances that are starting or unhealthy are no reason to call a rollout unfinished. */
+export function isRollingOut({ members, turns }: GroupProgress): boolean {
+  return turns > 0 || members.some(({ state }) => state === 'waiting' || state === 'restarting');
+}
+
+export const countUpdated = ({ members }: GroupProgress): number =>
+  members.filter(({ state }) => state === 'current').length;
+
+/** The subscribers that take no turns. */
+export function listUnpaced(subscribers: readonly Subscriber[], groups: readonly GroupProgress[]): Subscriber[] {
+  const paced = new Set(groups.flatMap(({ members }) => members.map(({ instance }) => instance)));
+  return subscribers.filter(({ name }) => !paced.has(name));
+}
+
+/** The subscribers that are known to restart at once: they say so, or their service has a group that they are not in. */
+export function listUncoordinated(subscribers: readonly Subscriber[], groups: readonly GroupProgress[]): Subscriber[] {
+  const names = new Set(groups.filter(({ members }) => members.length > 0).map(({ group }) => group));
+  return listUnpaced(subscribers, groups).filter(({ reporters }) =>
+    reporters.some(({ restartsAtOnce, service }) => restartsAtOnce || (service !== undefined && names.has(service))),
+  );
+}
