@@ -10,6 +10,7 @@ import { type Logger, silentLogger } from '../lib/host/log.ts';
 import type { Pem } from '../lib/host/pem.ts';
 import { sleep } from '../lib/host/wait.ts';
 import { groupBy } from '../model/fleet/group.ts';
+import type { ReportedProblem } from '../model/fleet/node-record.ts';
 import type { Override } from '../model/services/override.ts';
 import { hostAddresses } from './address/host.ts';
 import { type AddressRule, hostIp } from './address/rules.ts';
@@ -32,7 +33,7 @@ import { WithdrawalGuard } from './health/withdrawal-guard.ts';
 import { LocalNode } from './local-node.ts';
 import { NameWarnings } from './metadata/name-warnings.ts';
 import type { SuffixPolicy } from './metadata/naming.ts';
-import { Reports } from './reports.ts';
+import { Reports, safeText } from './reports.ts';
 import type { Service, ServiceChange } from './service.ts';
 import type { Sink, Source, SourceContext } from './source.ts';
 import { AgentMemory } from './state/agent-memory.ts';
@@ -258,6 +259,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
   let counts: Record<string, number> | undefined;
   // The instances of a replica are on other nodes, and are not lost with it.
   if (!isReplica) parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
+  parts.reporter?.addSources({ problems: () => gathered.problems() });
   const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
   const node = new LocalNode(options.hostname, fixed, () => ownAddress(options));
   node.setChecks(state.hostChecks);
@@ -337,6 +339,7 @@ export interface Gathered {
   reload(): Promise<void>;
   /** Why some definitions are not registered. */
   definitionErrors(): string[];
+  problems(): ReportedProblem[];
   /** Writes the state file for the last time, if there is a state directory. */
   saveState(staysRegistered: boolean): Promise<void>;
   close(): Promise<void>;
@@ -412,6 +415,10 @@ export function gatherServices(
       for (const source of sources) await source.reload?.();
     },
     definitionErrors: () => sources.flatMap(({ errors = [] }) => errors),
+    problems: () =>
+      sources
+        .flatMap(({ problems = [] }) => problems)
+        .map(({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services })),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {
       damper?.close();

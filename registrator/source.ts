@@ -5,6 +5,7 @@
  */
 
 import type { Logger } from '../lib/host/log.ts';
+import type { ReportedProblem } from '../model/fleet/node-record.ts';
 import type { HostCheck } from '../model/services/instance.ts';
 import type { CheckContext } from './health/definition.ts';
 import type { CheckMemory } from './health/monitor.ts';
@@ -45,6 +46,8 @@ export interface Source {
   start(sink: Sink, context: SourceContext): void;
   /** Why some of its definitions are not registered. */
   readonly errors?: readonly string[];
+  /** Shown by `rosterctl failing`. Read every second. */
+  readonly problems?: readonly ReportedProblem[];
   /** Reads all definitions again. */
   reload?(): Promise<void>;
   close(): Promise<void>;

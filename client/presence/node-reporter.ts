@@ -55,6 +55,7 @@ export interface ReportSources {
   readonly services?: () => NodeRecord['services'];
   readonly uses?: () => NodeRecord['uses'];
   readonly holds?: () => NodeRecord['holds'];
+  readonly problems?: () => NodeRecord['problems'];
   readonly details?: () => NodeRecord['details'];
   readonly readers?: () => Readers;
 }
@@ -192,6 +193,7 @@ export class NodeReporter extends KeptKeys {
       uses: uses(),
       stale: isLasting ? stale : [],
       holds: holds(),
+      problems: this.#sources.problems?.(),
       details: this.#sources.details?.(),
     });
     if (value === this.#value && !hasBecomeStale) return;

@@ -5,6 +5,7 @@
 
 import type { Command } from 'commander';
 import { shell } from '../../core/util/shell-words.ts';
+import { findNodeProblems } from '../../model/fleet/node-problems.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { checkRendered } from '../../model/fleet/rendered.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
@@ -22,7 +23,7 @@ import { readNodes } from './fleet-trouble.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {
-  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader';
+  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem';
   readonly name: string;
   readonly id?: string;
   readonly host: string;
@@ -37,7 +38,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, and services that have no instances although a renderer uses them.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, and services that have no\ninstances although a renderer uses them.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => failing(context, service));
 }
@@ -132,7 +133,7 @@ function linesOf({ kind, name, id, host, address, since, reasons }: Trouble): st
   return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
 }
 
-/** With `service`, only the nodes that had it and its holds. */
+/** With `service`, only the nodes that had it, and its holds and problems. */
 async function findNodeTroubles(context: Context, service: string | undefined): Promise<Trouble[]> {
   const nodes = await readNodes(context);
   if (nodes === undefined) return [];
@@ -153,6 +154,13 @@ async function findNodeTroubles(context: Context, service: string | undefined): 
         .map(({ service: name, instances, since }): Trouble => {
           return { kind: 'hold', name, host, since, reasons: [`holding expired instances: ${listNames(instances)}`] };
         }),
+    ),
+    ...nodes.flatMap((node) =>
+      findNodeProblems(node)
+        .filter(({ services }) => service === undefined || services.includes(service))
+        .map(
+          ({ subject, reason }): Trouble => ({ kind: 'problem', name: subject, host: node.name, reasons: [reason] }),
+        ),
     ),
     ...(service === undefined ? nodes : []).flatMap(({ name: host, stale }) =>
       stale.map(

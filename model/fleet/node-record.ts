@@ -17,6 +17,8 @@ export const NODE_RECORD_TTL_SECONDS = 3 * 86_400;
 export const NODE_RECORD_RENEWAL_SECONDS = 40;
 /** Limit on the entries of `services`, `uses` and `holds`, and on the instances of one hold. */
 export const NODE_RECORD_ENTRIES_MAX = 200;
+/** Limit on the entries of `problems`. */
+export const NODE_PROBLEMS_MAX = 20;
 /** In `uses`: the renderer uses every service, or more than can be listed. */
 export const EVERY_SERVICE = '*';
 
@@ -39,6 +41,15 @@ export interface ReportedStaleness {
   readonly since?: string | undefined;
 }
 
+/** Trouble of the process itself, which no health check shows. Every viewer can read it. */
+export interface ReportedProblem {
+  /** What has the problem, such as a definition file. */
+  readonly subject: string;
+  readonly reason: string;
+  /** The affected services, as far as they are known. */
+  readonly services: readonly string[];
+}
+
 export interface NodeRecord {
   readonly role: NodeRole;
   readonly version: string;
@@ -50,6 +61,8 @@ export interface NodeRecord {
   readonly uses: readonly string[];
   readonly stale: readonly ReportedStaleness[];
   readonly holds: readonly ReportedHold[];
+  /** Absent if there are none, and before 0.4.0. */
+  readonly problems?: readonly ReportedProblem[] | undefined;
   /** Agents, except for `exec`. */
   readonly details?: NodeDetails | undefined;
 }
@@ -94,6 +107,7 @@ export function writeNodeRecord({
   uses,
   stale,
   holds,
+  problems = [],
   details,
 }: NodeRecord): string {
   const limit = <T>(items: readonly T[]): T[] => items.slice(0, NODE_RECORD_ENTRIES_MAX);
@@ -106,8 +120,23 @@ export function writeNodeRecord({
     uses: uses.length > NODE_RECORD_ENTRIES_MAX ? [EVERY_SERVICE] : [...uses].sort(),
     stale,
     holds: limit(holds).map((hold) => ({ ...hold, instances: limit(hold.instances) })),
+    problems: problems.length === 0 ? undefined : limitProblems(problems),
     details,
   });
+}
+
+function limitProblems(problems: readonly ReportedProblem[]): ReportedProblem[] {
+  const listed = problems.length > NODE_PROBLEMS_MAX ? problems.slice(0, NODE_PROBLEMS_MAX - 1) : problems;
+  const rest = problems.slice(listed.length);
+  const summary = {
+    subject: `${rest.length} more problems`,
+    reason: 'see the log',
+    services: rest.flatMap(({ services }) => services),
+  };
+  return (rest.length === 0 ? listed : [...listed, summary]).map((problem) => ({
+    ...problem,
+    services: [...new Set(problem.services)].sort().slice(0, NODE_RECORD_ENTRIES_MAX),
+  }));
 }
 
 /** Ignores unknown fields, which newer versions may add. */
@@ -131,6 +160,7 @@ export function readNodeRecord(text: string): NodeRecord | InvalidRecord {
     uses: uses as string[],
     stale,
     holds,
+    ...(Array.isArray(fields.problems) && { problems: fields.problems.filter(isProblem) }),
     ...(details && { details }),
   };
 }
@@ -139,6 +169,9 @@ const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number
 
 const isStaleness = (value: unknown): value is ReportedStaleness =>
   isObject(value) && isString(value.reader) && isString(value.cause) && isOptionalString(value.since);
+
+const isProblem = (value: unknown): value is ReportedProblem =>
+  isObject(value) && isString(value.subject) && isString(value.reason) && isStringList(value.services);
 
 const isHold = (value: unknown): value is ReportedHold =>
   isObject(value) && isString(value.service) && isStringList(value.instances) && isString(value.since);

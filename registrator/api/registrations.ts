@@ -2,7 +2,9 @@
  * The source of services that are registered over HTTP or in Consul's definition files. Registrations with `keep` are
  * saved in the state directory and restored when the agent restarts.
  */
+import { existsSync } from 'node:fs';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { CheckStatus } from '../../model/services/check-result.ts';
 import { Hostnames } from '../address/hostnames.ts';
 import { fullName } from '../desired.ts';
@@ -55,6 +57,8 @@ export class Registrations implements Source {
   readonly #byAlias = new Map<string, Entry>();
   readonly #byCheck = new Map<string, Entry>();
   readonly #listeners: (() => void)[] = [];
+  /** Why saved registrations could not be restored, by path. */
+  readonly #unrestored = new Map<string, string>();
   #hostnames: Hostnames | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
@@ -94,6 +98,11 @@ export class Registrations implements Source {
   /** Calls `listener` after a check has changed its status, or was added or removed. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
+  }
+
+  get problems(): ReportedProblem[] {
+    for (const path of this.#unrestored.keys()) if (!existsSync(path)) this.#unrestored.delete(path);
+    return Array.from(this.#unrestored, ([subject, reason]) => ({ subject, reason, services: [] }));
   }
 
   get hostname(): string {
@@ -264,6 +273,7 @@ export class Registrations implements Source {
         passing: passing === '' ? [] : passing.split('\n'),
         hasDeadlines: true,
       });
+      this.#unrestored.delete(this.#options.state!.pathOf(fullName(entry.service)));
     } catch (error) {
       throw new Refusal(500, `cannot save the registration to the state directory: ${messageOf(error)}`);
     }
@@ -323,6 +333,10 @@ export class Registrations implements Source {
       files = (await state?.load()) ?? [];
     } catch (error) {
       log.error({ reason: messageOf(error) }, 'cannot read the state directory; saved registrations were not restored');
+      this.#unrestored.set(
+        state!.path,
+        `cannot restore the saved registrations: ${messageOf(error)}; fix the directory and restart`,
+      );
       this.#sink?.set('api:state', [], false);
     }
     for (const { file, saved } of files) {
@@ -340,6 +354,10 @@ export class Registrations implements Source {
         this.#replace([], entry);
       } catch (error) {
         log.error({ file, reason: messageOf(error) }, 'cannot restore a registration; register the service again');
+        this.#unrestored.set(
+          file,
+          `cannot restore a registration: ${messageOf(error)}; register the service again or delete the file`,
+        );
         this.#sink?.set(`api:${file}`, [], false);
       }
     }

@@ -29,46 +29,45 @@ export interface SavedFile {
 }
 
 export class StateFolder {
-  readonly #folder: string;
+  readonly path: string;
 
   constructor(folder: string) {
-    this.#folder = folder;
+    this.path = folder;
   }
 
   /** Creates the folder if it is missing. Rejects if it cannot be used. */
   async load(): Promise<SavedFile[]> {
-    await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    const names = (await readdir(this.#folder))
-      .filter((name) => name.endsWith('.json') && name !== CATALOG_FILE)
-      .sort();
-    return Promise.all(
-      names.map(async (name) => {
-        const file = join(this.#folder, name);
-        try {
-          return { file, saved: saved.parse(JSON.parse(await readFile(file, 'utf8'))) };
-        } catch {
-          return { file, saved: undefined };
-        }
-      }),
-    );
+    await mkdir(this.path, { recursive: true, mode: 0o700 });
+    const names = (await readdir(this.path)).filter((name) => name.endsWith('.json') && name !== CATALOG_FILE).sort();
+    const files: SavedFile[] = [];
+    // One at a time, because there may be more registrations than file descriptors.
+    for (const name of names) {
+      const file = join(this.path, name);
+      try {
+        files.push({ file, saved: saved.parse(JSON.parse(await readFile(file, 'utf8'))) });
+      } catch {
+        files.push({ file, saved: undefined });
+      }
+    }
+    return files;
   }
 
   /** Resolves when the registration of the service is on disk. */
   async save(service: string, registration: SavedRegistration): Promise<void> {
-    await replaceFile(this.#path(service), JSON.stringify(registration));
+    await replaceFile(this.pathOf(service), JSON.stringify(registration));
   }
 
   /** Renames a loaded file if an upgrade has changed the ID of its service. */
   async claim(file: string, service: string): Promise<void> {
-    if (file !== this.#path(service)) await rename(file, this.#path(service));
+    if (file !== this.pathOf(service)) await rename(file, this.pathOf(service));
   }
 
   async remove(service: string): Promise<void> {
-    await rm(this.#path(service), { force: true });
+    await rm(this.pathOf(service), { force: true });
   }
 
   /** Names of services can contain characters that file names cannot. */
-  #path(service: string): string {
-    return join(this.#folder, `${createHash('sha256').update(service).digest('hex').slice(0, 32)}.json`);
+  pathOf(service: string): string {
+    return join(this.path, `${createHash('sha256').update(service).digest('hex').slice(0, 32)}.json`);
   }
 }

@@ -6,7 +6,7 @@ import { HOST_CHECKS_MAX } from '../consul/agent/host-checks.ts';
 import { ANY_HOST, type ConsulFile, type FileProblem, mergeFiles } from '../consul/definition/config-file.ts';
 import { listOmissions } from '../consul/definition/schema.ts';
 import { type Dialect, defaultDialect } from '../files/dialect.ts';
-import { isDefinitionFile, parseDefinitions } from '../files/format.ts';
+import { EMPTY_FILE, isDefinitionFile, isEmpty, parseDefinitions } from '../files/format.ts';
 import { FILES_MAX, readDefinitionText, resolveDefinitions } from '../files/read.ts';
 import { safeText } from '../reports.ts';
 import { type CliContext, UsageError } from './context.ts';
@@ -56,7 +56,9 @@ async function validate(files: readonly string[], dialect: Dialect): Promise<Fin
   let services = 0;
   for (const file of files.slice(0, FILES_MAX)) {
     try {
-      const found = parseDefinitions(file, await readDefinitionText(file), dialect);
+      const text = await readDefinitionText(file);
+      if (isEmpty(text)) warnings.push({ file, reason: EMPTY_FILE });
+      const found = parseDefinitions(file, text, dialect);
       services += resolveDefinitions(found.services, file, ANY_HOST).length;
       errors.push(...found.faults.map((reason) => ({ file, reason })));
       warnings.push(...found.warnings.map((reason) => ({ file, reason })));

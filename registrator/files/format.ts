@@ -18,6 +18,10 @@ export const DEFINITION_SUFFIXES = [...SUFFIXES, '.hcl'];
 const isHcl = (name: string): boolean => /\.hcl$/i.test(name);
 export const isDefinitionFile = (name: string): boolean => isHcl(name) || formatOf(name) !== undefined;
 
+/** A write to a full disk leaves such a file, so it does not mean that its services are gone. */
+export const isEmpty = (text: string): boolean => text.trim() === '';
+export const EMPTY_FILE = 'the file is empty; restore it, or delete it to deregister its services';
+
 export interface Definitions {
   /** Set for a file in Consul's format, which has no native `services`. */
   readonly consul?: ConsulFile;
@@ -26,6 +30,8 @@ export interface Definitions {
   /** The fields that have no effect. */
   readonly warnings: readonly string[];
   readonly services: readonly ServiceDefinition[];
+  /** Each of `services` as it is written in the file. */
+  readonly written: readonly unknown[];
   /** The mistakes in services that are left out, one text for each service. */
   readonly faults: readonly string[];
 }
@@ -41,7 +47,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   if ((detected ?? fallback) === 'native') return { ...readNative(documents), isAmbiguous: detected === undefined };
   const { consul, faults } = readConsulFile(data);
   checkCount(consul.services);
-  return { services: [], consul, faults, warnings: describeSettings(consul.settings) };
+  return { services: [], written: [], consul, faults, warnings: describeSettings(consul.settings) };
 }
 
 function checkCount({ length }: readonly unknown[]): void {
@@ -49,26 +55,28 @@ function checkCount({ length }: readonly unknown[]): void {
   throw new DefinitionError(`service: a file is limited to ${FILE_SERVICES_MAX} services; split the file`);
 }
 
-function readNative(documents: readonly unknown[]): Definitions {
+export function readNative(documents: readonly unknown[]): Definitions {
   const found = documents.flatMap(rawServices);
   checkCount(found);
   const warnings: string[] = [];
   const services: ServiceDefinition[] = [];
+  const written: unknown[] = [];
   const faults: string[] = [];
   for (const [i, data] of found.entries()) {
     try {
       services.push(readService(data, `service[${i}]`, warnings));
+      written.push(data);
     } catch (error) {
       if (!(error instanceof DefinitionError)) throw error;
       faults.push(error.message);
     }
   }
-  return { services, faults, warnings };
+  return { services, written, faults, warnings };
 }
 
 /** Returns the documents of a file. YAML may have several, and an empty file has none. */
 function parseText(fileName: string, text: string): unknown[] {
-  if (text.trim() === '') return [];
+  if (isEmpty(text)) return [];
   try {
     if (isHcl(fileName)) return [parseHcl(text)];
     const format = formatOf(fileName);

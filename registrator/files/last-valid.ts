@@ -1,45 +1,50 @@
 /**
- * Keeps the last valid definitions of each Consul file. A check can be in another file than its service, which would
- * otherwise become healthy if the agent restarts while the check's file is broken.
+ * Keeps the last valid definitions of each file, for an agent that restarts while the file is broken. Its services
+ * would otherwise expire, and a Consul service whose check is in that file would become healthy.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { objectOf } from '../../model/json.ts';
-import { type ConsulFile, readConsulFile } from '../consul/definition/config-file.ts';
+import type { ConsulFile } from '../consul/definition/config-file.ts';
 import { replaceFile } from '../state/replace-file.ts';
-
-/** Has no `.json` suffix, because agents read every such file in the state directory as a registration. */
-const FILE = 'consul-files';
+import type { Dialect } from './dialect.ts';
 
 export class LastValid {
   readonly #path: string | undefined;
   readonly #log: Logger;
   #saved: Promise<string> | undefined;
+  #hasWarned = false;
 
-  constructor(stateDir: string | undefined, log: Logger) {
-    this.#path = stateDir && join(stateDir, FILE);
+  constructor(stateDir: string | undefined, dialect: Dialect, log: Logger) {
+    // No `.json` suffix, because agents read every such file in the state directory as a registration.
+    this.#path = stateDir && join(stateDir, `${dialect}-files`);
     this.#log = log;
   }
 
-  async get(file: string): Promise<ConsulFile | undefined> {
+  /** Returns a document in the dialect, which the caller must validate. */
+  async get(file: string): Promise<unknown> {
     const saved = objectOf(await this.#load());
-    return Object.hasOwn(saved, file) ? readConsulFile(saved[file]).consul : undefined;
+    return Object.hasOwn(saved, file) ? saved[file] : undefined;
   }
 
-  /** Calls must not overlap. */
-  async save(files: ReadonlyMap<string, ConsulFile>): Promise<void> {
-    const known = [...files].filter(([, { services, checks }]) => services.length + checks.length > 0);
-    const text = JSON.stringify(
-      Object.fromEntries(known.map(([file, { services, checks }]) => [file, { services, checks }])),
-    );
-    if (this.#path === undefined || text === (await this.#load())) return;
+  /** Replaces all documents. Resolves with false if the write failed. Calls must not overlap. */
+  async save(documents: Iterable<readonly [file: string, document: unknown]>): Promise<boolean> {
+    if (this.#path === undefined) return true;
     try {
+      const text = JSON.stringify(Object.fromEntries(documents));
+      if (text === (await this.#load())) return true;
       await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 });
       await replaceFile(this.#path, text);
       this.#saved = Promise.resolve(text);
+      this.#hasWarned = false;
+      return true;
     } catch (error) {
-      this.#log.warn({ file: this.#path, reason: messageOf(error) }, 'cannot save the valid service definitions');
+      if (!this.#hasWarned) {
+        this.#log.warn({ file: this.#path, reason: messageOf(error) }, 'cannot save the valid service definitions');
+      }
+      this.#hasWarned = true;
+      return false;
     }
   }
 

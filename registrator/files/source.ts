@@ -1,22 +1,32 @@
 /**
  * Reports the services defined in one directory of definition files, and reads the files again when they
- * change. A mistake in a file never removes a registered service.
+ * change. An empty or invalid file never removes a registered service.
  */
 
 import type { Stats } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { formatOf } from '../../lib/formats/format-of.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { FileDefinitions } from '../consul/agent/file-definitions.ts';
-import type { ConsulFile, FileProblem } from '../consul/definition/config-file.ts';
+import { type ConsulFile, type FileProblem, readConsulFile } from '../consul/definition/config-file.ts';
+import { fullName } from '../desired.ts';
 import { type CheckContext, makeCheck } from '../health/definition.ts';
 import type { Service } from '../service.ts';
 import type { Sink, Source } from '../source.ts';
-import type { ServiceDefinition } from './definition.ts';
+import { DefinitionError } from './definition.ts';
 import { type Dialect, defaultDialect } from './dialect.ts';
-import { DEFINITION_SUFFIXES, type Definitions, isDefinitionFile, parseDefinitions } from './format.ts';
+import {
+  DEFINITION_SUFFIXES,
+  type Definitions,
+  EMPTY_FILE,
+  isDefinitionFile,
+  isEmpty,
+  parseDefinitions,
+  readNative,
+} from './format.ts';
 import { keepPrevious, LastValid, salvage } from './last-valid.ts';
 import { FILES_MAX, readDefinitionText, resolveDefinitions } from './read.ts';
 
@@ -51,8 +61,11 @@ interface KnownFile {
   /** mtime, size and inode of the last version that was read, valid or not. */
   stamp: string;
   services: readonly Service[];
+  /** The definition of each of `services`, as it was written. */
+  written: readonly unknown[];
   consul?: ConsulFile | undefined;
   faults: readonly string[];
+  isEmpty?: boolean;
   goneSinceMs: number | undefined;
 }
 
@@ -60,7 +73,7 @@ export class FileSource implements Source {
   readonly name = 'files';
   readonly #options: FileSourceOptions;
   readonly #log: Logger;
-  readonly #lastValid: LastValid;
+  readonly #lastValid: Readonly<Record<Dialect, LastValid>>;
   readonly #files = new Map<string, KnownFile>();
   #leftAlone: ReadonlySet<string> = new Set();
   #sink: Sink | undefined;
@@ -74,6 +87,7 @@ export class FileSource implements Source {
   #trouble = '';
   /** The Consul files have changed since they were last applied. */
   #isDirty = true;
+  #isSaved = false;
   #mergeErrors: readonly FileProblem[] = [];
   /** The reloads that wait for the next scan. */
   readonly #reloads: (() => void)[] = [];
@@ -82,7 +96,10 @@ export class FileSource implements Source {
   constructor(options: FileSourceOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
-    this.#lastValid = new LastValid(options.stateDir, log);
+    this.#lastValid = {
+      native: new LastValid(options.stateDir, 'native', log),
+      consul: new LastValid(options.stateDir, 'consul', log),
+    };
   }
 
   start(sink: Sink): void {
@@ -94,11 +111,29 @@ export class FileSource implements Source {
   }
 
   get errors(): string[] {
+    return this.#listProblems(({ faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
+  }
+
+  /** Includes empty files without known services, because an earlier agent process may have registered some. */
+  get problems(): ReportedProblem[] {
+    return this.#listProblems((file) => (file.isEmpty ? [EMPTY_FILE] : file.faults));
+  }
+
+  #listProblems(getReasons: (file: KnownFile) => readonly string[]): ReportedProblem[] {
     const { folder } = this.#options;
+    const describe = (subject: string, reasons: readonly string[], files: readonly KnownFile[]): ReportedProblem[] => {
+      if (reasons.length === 0) return [];
+      const services = files
+        .flatMap((file) => [...file.services, ...(file.consul?.services ?? [])])
+        .map(({ name }) => name);
+      return reasons.map((reason) => ({ subject, reason, services }));
+    };
     return [
-      ...(this.#trouble === '' ? [] : [`${folder}: ${this.#trouble}`]),
-      ...[...this.#files].flatMap(([name, { faults }]) => faults.map((reason) => `${join(folder, name)}: ${reason}`)),
-      ...this.#mergeErrors.map(({ file, reason }) => `${file}: ${reason}`),
+      ...(this.#trouble === '' ? [] : describe(folder, [this.#trouble], [...this.#files.values()])),
+      ...[...this.#files].flatMap(([name, file]) => describe(join(folder, name), getReasons(file), [file])),
+      ...this.#mergeErrors.flatMap(({ file, reason }) =>
+        describe(file, [reason], [this.#files.get(basename(file)) ?? []].flat()),
+      ),
     ];
   }
 
@@ -180,6 +215,7 @@ export class FileSource implements Source {
     if (!settled) return this.#scanIn(SETTLE_MS);
     if (isForced) this.#options.consul.invalidate();
     if (this.#isDirty) await this.#applyConsulFiles();
+    this.#isSaved ||= await this.#save();
     if (this.#ready) return;
     this.#ready = true;
     void this.#options.consul.decided().then(() => this.#sink?.ready());
@@ -195,7 +231,19 @@ export class FileSource implements Source {
     for (const warning of warnings) this.#log.warn(warning, 'duplicate definition');
     if (errors.length + this.#mergeErrors.length > 0) this.#sink?.set(this.#group(''), [], errors.length === 0);
     this.#mergeErrors = errors;
-    await this.#lastValid.save(files);
+  }
+
+  async #save(): Promise<boolean> {
+    const native = new Map<string, unknown>();
+    const consul = new Map<string, unknown>();
+    for (const [name, file] of this.#files) {
+      const path = join(this.#options.folder, name);
+      const { services = [], checks = [] } = file.consul ?? {};
+      if (file.written.length > 0) native.set(path, file.written);
+      if (services.length + checks.length > 0) consul.set(path, { services, checks });
+    }
+    const saved = await Promise.all([this.#lastValid.native.save(native), this.#lastValid.consul.save(consul)]);
+    return saved.every(Boolean);
   }
 
   async #list(): Promise<string[] | undefined> {
@@ -238,47 +286,82 @@ export class FileSource implements Source {
   /** Reads a file if it has changed. Returns false if it may be incomplete and must be read again soon. */
   async #look(name: string, isForced: boolean): Promise<boolean> {
     const path = join(this.#options.folder, name);
+    const known = this.#files.get(name);
+    const file: KnownFile = known ?? { stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined };
     let stats: Stats;
     try {
       stats = await stat(path);
-    } catch {
-      return true; // Removed since the listing: the next scan handles it.
+    } catch (error) {
+      // The next scan handles a file that has been removed since the listing.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') await this.#keep(name, file, error);
+      return true;
     }
     if (!stats.isFile()) return true;
     const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}`;
-    const known = this.#files.get(name);
-    if (known !== undefined) known.goneSinceMs = undefined;
-    if (known?.stamp === stamp && !isForced) return true;
+    file.goneSinceMs = undefined;
+    if (file.stamp === stamp && !isForced) return true;
     // Round down to whole milliseconds, like the clock. Otherwise a file written in this millisecond would seem to be
     // from the future, and its age would be unknown.
     const ageMs = isForced ? Number.POSITIVE_INFINITY : Date.now() - Math.floor(Math.max(stats.mtimeMs, stats.ctimeMs));
     if (ageMs >= 0 && ageMs < SETTLE_MS) return false;
-    const file: KnownFile = known ?? { stamp: '', services: [], faults: [], goneSinceMs: undefined };
     this.#files.set(name, file);
     const mayGrow = ageMs >= 0 && ageMs < UNFINISHED_MS;
     let text = '';
     try {
       text = await readDefinitionText(path);
-      if (mayGrow && looksCutOff(name, text)) return false;
+      if (mayGrow && (isEmpty(text) || looksCutOff(name, text))) return false;
       const found = parseDefinitions(name, text, this.#options.dialect ?? defaultDialect(this.#options.folder));
       if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
-      if (found.faults.length > 0) file.consul ??= await this.#lastValid.get(path);
+      if (found.faults.length > 0 || isEmpty(text)) await this.#restore(path, file);
+      if (isEmpty(text) && countDefinitions(file) + file.written.length > 0) throw new DefinitionError(EMPTY_FILE);
       if (!this.#closed) this.#adopt(name, file, found);
+      file.isEmpty = isEmpty(text);
+      if (file.isEmpty) this.#log.warn({ file: path }, 'service file is empty');
+      file.stamp = stamp;
     } catch (error) {
       if (mayGrow) return false;
-      file.consul ??= (await this.#lastValid.get(path)) ?? salvage(text);
-      this.#isDirty ||= file.consul !== undefined;
-      const kept = countDefinitions(file);
-      file.faults = [messageOf(error)];
-      this.#log.error(
-        { file: path, reason: messageOf(error), kept },
-        'invalid service file; keeping its existing registrations',
-      );
-      this.#sink?.set(this.#group(name), file.services, false);
+      await this.#keep(name, file, error, text);
+      if (!isSystemError(error)) file.stamp = stamp;
     }
-    file.stamp = stamp;
     return true;
+  }
+
+  /** Keeps the previous services of a file that cannot be used at all, and has the next scan read it again. */
+  async #keep(name: string, file: KnownFile, error: unknown, text = ''): Promise<void> {
+    const path = join(this.#options.folder, name);
+    const reason = messageOf(error);
+    const isRepeated = isSystemError(error) && file.faults[0] === reason;
+    this.#files.set(name, file);
+    file.stamp = '';
+    if (isRepeated) return;
+    await this.#restore(path, file);
+    file.consul ??= salvage(text);
+    this.#isDirty ||= file.consul !== undefined;
+    file.faults = [reason];
+    file.isEmpty = false;
+    this.#log.error(
+      { file: path, reason, kept: countDefinitions(file) },
+      'invalid service file; keeping its existing registrations',
+    );
+    if (!this.#closed) this.#sink?.set(this.#group(name), file.services, false);
+  }
+
+  /** Gives a file its last valid definitions, which may be from an earlier agent process. */
+  async #restore(path: string, file: KnownFile): Promise<void> {
+    if (file.consul === undefined && file.written.length === 0) {
+      const [native, consul] = await Promise.all([this.#lastValid.native.get(path), this.#lastValid.consul.get(path)]);
+      if (Array.isArray(native)) file.written = native;
+      if (consul !== undefined) file.consul = readConsulFile(consul).consul;
+    }
+    try {
+      const found = readNative([file.written]);
+      file.services = this.#resolve(found, path);
+      file.written = found.written;
+    } catch (error) {
+      // The definitions stay, because the host may only lack an address so far.
+      if (!(error instanceof DefinitionError)) throw error;
+    }
   }
 
   /** Removes the services of a missing file. Returns false while the file may still be replaced. */
@@ -286,6 +369,7 @@ export class FileSource implements Source {
     file.goneSinceMs ??= Date.now();
     if (!isForced && Date.now() - file.goneSinceMs < SETTLE_MS) return false;
     this.#files.delete(name);
+    this.#isSaved = false;
     this.#isDirty ||= file.consul !== undefined;
     this.#sink?.set(this.#group(name), []);
     this.#log.info({ file: join(this.#options.folder, name) }, 'service file removed');
@@ -296,7 +380,7 @@ export class FileSource implements Source {
     return `file:${join(this.#options.folder, name)}`;
   }
 
-  #resolve(definitions: readonly ServiceDefinition[], path: string): Service[] {
+  #resolve({ services: definitions }: Definitions, path: string): Service[] {
     const { hostname, tags, ip: ownAddress } = this.#options;
     return resolveDefinitions(definitions, path, { hostname, tags, ownAddress }).map((service, at) => {
       const checks = (definitions[at]!.check ?? []).map((check) => makeCheck(check, service, this.#options.checks));
@@ -308,13 +392,16 @@ export class FileSource implements Source {
   #adopt(name: string, file: KnownFile, found: Definitions): void {
     const path = join(this.#options.folder, name);
     const { consul, faults, warnings } = found;
-    const services = this.#resolve(found.services, path);
+    const services = this.#resolve(found, path);
     this.#isDirty ||= (consul ?? file.consul) !== undefined;
     file.consul = faults.length === 0 ? consul : keepPrevious(file.consul, consul);
     file.faults = faults;
     for (const reason of warnings) this.#log.warn({ file: path, reason }, 'part of a service file has no effect');
-    const defined = new Set(services.map((service) => `${service.name}/${service.id}`));
-    const kept = faults.length === 0 ? [] : file.services.filter((old) => !defined.has(`${old.name}/${old.id}`));
+    const defined = new Set(services.map(fullName));
+    const isKept = file.services.map((old) => faults.length > 0 && !defined.has(fullName(old)));
+    const kept = file.services.filter((_, at) => isKept[at]);
+    file.written = [...found.written, ...file.written.filter((_, at) => isKept[at])];
+    this.#isSaved = false;
     file.services = [...services, ...kept];
     this.#sink?.set(this.#group(name), file.services, faults.length === 0);
     for (const reason of faults)
@@ -331,6 +418,9 @@ export class FileSource implements Source {
     );
   }
 }
+
+/** Such an error, for example EMFILE or EACCES, can end without a change to the file. */
+const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
 
 function countDefinitions({ services, consul }: KnownFile | Definitions): number {
   return services.length + (consul === undefined ? 0 : consul.services.length + consul.checks.length);

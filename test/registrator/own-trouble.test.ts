@@ -1,0 +1,133 @@
+import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
+import { Client } from '../../client/index.ts';
+import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { NODE_PROBLEMS_MAX, writeNodeRecord } from '../../model/fleet/node-record.ts';
+import { startAgent } from '../../registrator/agent.ts';
+import { apiSources } from '../../registrator/consul/agent/sources.ts';
+import { rosterctl } from '../ctl/run-ctl.ts';
+import { EMPTY_RECORD } from '../fleet/keys.ts';
+import { contents, type RunningStore, recordingLog, startStore } from './store.ts';
+
+let store: RunningStore;
+let client: Client;
+beforeAll(async () => {
+  store = await startStore();
+  client = new Client({ endpoints: [store.endpoint] });
+});
+afterAll(async () => {
+  client?.close();
+  await store?.stop();
+});
+
+const POLL = { timeout: 30_000 };
+
+/** A node whose name is also that of its service. */
+async function openNode({ onTestFinished }: TestContext, name: string, hasState = true) {
+  const root = await mkdtemp(join(tmpdir(), 'roster-trouble-'));
+  onTestFinished(() => rm(root, { recursive: true, force: true }));
+  const files = join(root, 'services');
+  const stateDir = hasState ? join(root, 'state') : undefined;
+  await mkdir(files);
+  const run = async (...args: string[]): Promise<string> =>
+    (await rosterctl(['--endpoints', store.endpoint, ...args])).stdout;
+  return {
+    files,
+    stateDir,
+    run,
+    listed: async () => Object.values((await contents(client, `/services/${name}/`)).pairs),
+    async start() {
+      const log = recordingLog();
+      const reporter = new NodeReporter(client, { node: name, role: 'agent', identity: '', log });
+      const api = apiSources(stateDir, false);
+      const address = [{ kind: 'ip', ip: '10.0.0.1' }] as const;
+      const agent = await startAgent({ hostname: name, files, stateDir, api, address }, { client, reporter, log });
+      let closed: Promise<void> | undefined;
+      const stop = (): Promise<void> => (closed ??= agent.close());
+      onTestFinished(stop);
+      await agent.ready;
+      return { agent, api, stop };
+    },
+  };
+}
+
+const native = (name: string, port = 80): string => `[[service]]\nname = "${name}"\nport = ${port}\n`;
+const consul = (name: string): string => `service {\n  name = "${name}"\n  port = 80\n}\n`;
+
+describe.concurrent('a broken definition', () => {
+  it.for([
+    ['empty', 'a.toml', native, '', 'the file is empty'],
+    ['empty-consul', 'a.hcl', consul, '', 'the file is empty'],
+    ['typo', 'a.toml', native, `${native('typo')}wieght = 2\n`, 'wieght'],
+    ['syntax', 'a.toml', native, '[[service\n', 'cannot parse the file'],
+  ] as const)('stays registered and reported across restarts until it is deleted: %s', async (row, context) => {
+    const [name, fileName, define, broken, reason] = row;
+    const { expect } = context;
+    const node = await openNode(context, name);
+    const file = join(node.files, fileName);
+    await writeFile(file, define(name));
+    let running = await node.start();
+    await writeFile(file, broken);
+    for (let restarts = 0; ; restarts++) {
+      await expect
+        .poll(() => node.run('failing', name), POLL)
+        .toMatch(new RegExp(`^${file} on ${name}\n  .*${reason}`));
+      expect(await node.listed()).toEqual(['10.0.0.1:80']);
+      if (restarts === 2) break;
+      await running.stop();
+      running = await node.start();
+    }
+    expect(await node.run('failing', 'other')).toBe('No failing instances reported.\n');
+    expect(await node.run('doctor')).toContain('nodes with agent problems');
+    await rm(file);
+    await running.agent.reload();
+    await expect.poll(node.listed, POLL).toEqual([]);
+    await expect.poll(() => node.run('failing'), POLL).not.toContain(file);
+    await running.stop();
+    await writeFile(file, broken);
+    expect((await node.start()).agent.services().size).toBe(0);
+  });
+
+  it('is reported if it is empty and nothing was saved', async (context) => {
+    const node = await openNode(context, 'stateless', false);
+    await writeFile(join(node.files, 'a.toml'), '');
+    const { agent } = await node.start();
+    await context.expect.poll(() => node.run('failing'), POLL).toContain('a.toml on stateless\n  the file is empty');
+    context.expect(agent.definitionErrors()).toEqual([]);
+  });
+
+  it('is restored if the file cannot be opened', async (context) => {
+    const node = await openNode(context, 'loop');
+    const file = join(node.files, 'a.toml');
+    await writeFile(file, native('loop'));
+    await (await node.start()).stop();
+    await rm(file);
+    await symlink(file, file);
+    await node.start();
+    context.expect(await node.listed()).toEqual(['10.0.0.1:80']);
+    await context.expect.poll(() => node.run('failing', 'loop'), POLL).toContain('ELOOP');
+  });
+
+  it('is reported if it is a saved registration, until the service registers again', async (context) => {
+    const node = await openNode(context, 'saved');
+    const body = { name: 'saved', port: 80, keep: true };
+    const first = await node.start();
+    await first.api.registrations.register('api', body);
+    await first.stop();
+    const name = (await readdir(node.stateDir!)).find((each) => each.endsWith('.json'))!;
+    await writeFile(join(node.stateDir!, name), '');
+    const { api } = await node.start();
+    await context.expect.poll(() => node.run('failing'), POLL).toContain(`${name} on saved\n  cannot restore`);
+    await api.registrations.register('api', body);
+    await context.expect.poll(() => node.run('failing'), POLL).not.toContain(name);
+  });
+});
+
+it('limits the problems in a node record, and keeps the services of the others', () => {
+  const problems = Array.from({ length: 100 }, (_, at) => ({ subject: `f${at}`, reason: 'x', services: [`s${at}`] }));
+  const stored = JSON.parse(writeNodeRecord({ ...EMPTY_RECORD, problems })).problems;
+  expect(stored).toHaveLength(NODE_PROBLEMS_MAX);
+  expect(stored.at(-1)).toMatchObject({ subject: '81 more problems', services: expect.arrayContaining(['s99']) });
+});
