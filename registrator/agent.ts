@@ -416,7 +416,7 @@ export function gatherServices(
     },
     definitionErrors: () => sources.flatMap(({ errors = [] }) => errors),
     problems: () =>
-      sources
+      [monitor, ...sources]
         .flatMap(({ problems = [] }) => problems)
         .map(({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services })),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),

@@ -167,6 +167,7 @@ const allowed: Record<string, readonly string[]> = {
   'server/api/monitoring': [
     'model/backup-report.ts',
     'model/production-settings.ts',
+    'lib/host',
     'lib/grpc/call',
     'server/api/rpc',
     'server/member/measurements',

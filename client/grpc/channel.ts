@@ -57,6 +57,8 @@ export class Channel {
   #nextAttemptMs = 0;
   /** Why the last attempt to connect failed; empty if it has succeeded, or none has ended yet. */
   reason = '';
+  /** The error behind the last failure to connect. */
+  connectError: unknown;
 
   constructor(options: ChannelOptions) {
     this.#options = options;
@@ -192,6 +194,7 @@ export class Channel {
     } catch (error) {
       if (race?.signal.aborted) return false;
       this.reason = reasonOf(error as Error);
+      this.connectError = error;
       this.#nextAttemptMs = performance.now() + this.#pauseMs * (0.8 + Math.random() * 0.4);
       this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
       return false;

@@ -1,6 +1,7 @@
 /** Checks that held instances still accept TCP connections. */
 import { connect } from 'node:net';
 import { isForbidden } from '../../lib/host/forbidden-address.ts';
+import { findLocalError } from '../../lib/host/local-errors.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import type { ProbeResult } from '../../model/holds/catalog-state.ts';
 import { type InstanceList, isHeld, type MissingInstance } from '../../model/holds/instance-list.ts';
@@ -12,8 +13,6 @@ const PROBE_JITTER_MS = 1_000;
 const PROBE_TIMEOUT_MS = 3_500;
 /** Limit on concurrent probes, each of which takes a file descriptor. */
 export const PROBES_MAX = 256;
-/** These errors say nothing about the instance. */
-const LOCAL_ERRORS = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM']);
 
 /** Resolves with undefined if the probe could not be made. */
 export type Probe = (ip: string, port: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
@@ -31,9 +30,9 @@ export const probeAnyAddress: Probe = (host, port, signal) =>
     // After a stall of this process, timers run before the sockets are read.
     const timer = setTimeout(() => setImmediate(end, 'timeout'), PROBE_TIMEOUT_MS).unref();
     socket.on('connect', () => end('open'));
-    socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
-      if (LOCAL_ERRORS.has(code)) end(undefined);
-      else end(code === 'ECONNREFUSED' ? 'refused' : 'timeout');
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      if (findLocalError(error) !== undefined) end(undefined);
+      else end(error.code === 'ECONNREFUSED' ? 'refused' : 'timeout');
     });
     forget = onAbort(signal, () => end(undefined));
   });

@@ -4,6 +4,7 @@ import { chmod } from 'node:fs/promises';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, connect } from 'node:net';
+import { shareConnectionBudget } from '../host/descriptors.ts';
 import { type Logger, silentLogger } from '../host/log.ts';
 import type { ListenAddress } from './address.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from './certificate.ts';
@@ -46,6 +47,7 @@ export async function listenHttp(
   if (isSocket) await removeStaleSocket(address.path);
   const server = isSocket ? createSocketServer(handler) : createTcpServer(handler, address.host, options);
   server.maxConnections = connectionsMax;
+  shareConnectionBudget(server);
   server.keepAliveTimeout = IDLE_TIMEOUT_MS;
   await new Promise<void>((resolve, reject) => {
     // Never removed, because a failed accept (too many open files) must not end the process.

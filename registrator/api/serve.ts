@@ -65,6 +65,7 @@ export function serveApi(
     if (error instanceof Refusal) return context.text(`${error.message}\n`, error.status);
     throw error;
   });
+  app.use(closeIfOverloaded);
   app.use(provideDatacenter(datacenter));
   app.use(limitMostBodies);
   app.route('/', guard);
@@ -84,6 +85,12 @@ export function serveApi(
   });
   return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
 }
+
+/** The idle connections of rejected queries would otherwise keep heartbeats out. */
+const closeIfOverloaded: MiddlewareHandler = async (context, next) => {
+  await next();
+  if (context.res.status === 429) context.header('connection', 'close');
+};
 
 function paceWith(pacer: Pacer): MiddlewareHandler {
   return async (_context, next) => {

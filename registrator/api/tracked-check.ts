@@ -1,4 +1,5 @@
 /** A check of a registered service together with its last result, which callers of the API can read. */
+import { findLocalError } from '../../lib/host/local-errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import type { CheckResult, CheckStatus } from '../../model/services/check-result.ts';
 import { fullName } from '../desired.ts';
@@ -144,7 +145,8 @@ export class TrackedCheck {
       await probe.run(timeoutMs, signal);
     } catch (error) {
       const output = messageOf(error);
-      if (isCurrent()) this.#record(error instanceof CheckWarning ? 'warning' : 'critical', output);
+      if (isCurrent() && findLocalError(error) === undefined)
+        this.#record(error instanceof CheckWarning ? 'warning' : 'critical', output);
       throw error;
     }
     if (!isCurrent()) return;

@@ -1,24 +1,28 @@
 /** Counts the blocking queries of an agent, so that they never use up the connections that registrations need. */
 import type { ServerResponse } from 'node:http';
 import type { Context } from 'hono';
+import { readConnectionBudget } from '../../lib/host/descriptors.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import { Pacer } from '../api/pacer.ts';
 import { Refusal } from '../api/refusal.ts';
 
 /** Limit on the queries that wait for a change at the same time: more than the programs of a host need. */
 export const WAITING_MAX = 5_000;
+/** With a low limit on file descriptors, the other connections are for registrations and heartbeats. */
+const WAITING_SHARE = 0.8;
 
 export class Waits {
   /** Shared by all reads of the agent. */
   readonly pacer = new Pacer();
+  readonly max = Math.min(WAITING_MAX, Math.floor(readConnectionBudget() * WAITING_SHARE));
   #count = 0;
 
   /** Runs `wait`. Rejects with a {@link Refusal} if too many others wait. */
   async during<T>(wait: () => Promise<T>): Promise<T> {
-    if (this.#count >= WAITING_MAX) {
+    if (this.#count >= this.max) {
       throw new Refusal(
         429,
-        `this agent has reached the limit of ${WAITING_MAX} concurrent blocking queries; try again without ?index`,
+        `this agent has reached the limit of ${this.max} concurrent blocking queries; try again without ?index`,
       );
     }
     this.#count++;

@@ -3,14 +3,27 @@
  * to link-local or metadata addresses.
  */
 import { lookup } from 'node:dns/promises';
+import { closeSync, openSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { devNull } from 'node:os';
 import { isForbidden } from '../../lib/host/forbidden-address.ts';
+import { findLocalError } from '../../lib/host/local-errors.ts';
 
 /** Resolves with the addresses to try for the host of a check, at least one. Rejects if all of them are forbidden. */
 export type Resolver = (host: string) => Promise<readonly string[]>;
 
 export const anyAddress: Resolver = async (host) =>
-  isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];
+  isIP(host) === 0 ? (await lookup(host, { all: true }).catch(explainLookup)).map(({ address }) => address) : [host];
+
+/** Without file descriptors, glibc can report that a name does not exist. */
+function explainLookup(error: unknown): never {
+  try {
+    closeSync(openSync(devNull, 'r'));
+  } catch (cause) {
+    if (findLocalError(cause) !== undefined) throw cause;
+  }
+  throw error;
+}
 
 /**
  * Omits the addresses for which `rejects` returns true. The probe connects to the returned addresses, so a different

@@ -4,10 +4,14 @@
  */
 import { createHash } from 'node:crypto';
 import type { Logger } from '../../lib/host/log.ts';
+import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { Service } from '../service.ts';
 import type { Sink } from '../source.ts';
 import type { Check, CheckState, Health } from './check.ts';
 import { RunningCheck } from './running-check.ts';
+
+/** A local error hits every probe of every check. */
+const WARNING_INTERVAL_MS = 60_000;
 
 /** Keeps the state of checks across agent restarts, by an ID that the monitor chooses. */
 export interface CheckMemory {
@@ -37,6 +41,7 @@ export class HealthMonitor {
   readonly #set: Sink['set'];
   readonly #memory: CheckMemory | undefined;
   readonly #groups = new Map<string, Group>();
+  #warnedMs = Number.NEGATIVE_INFINITY;
 
   /** `set` is called with the services of a group whenever they or their health have changed. */
   constructor(set: Sink['set'], log: Logger, memory?: CheckMemory) {
@@ -90,6 +95,23 @@ export class HealthMonitor {
     await Promise.all(checks.map((check) => check.decided));
   }
 
+  /** One problem for each error that keeps checks from running. */
+  get problems(): ReportedProblem[] {
+    const affected = new Map<string, Set<string>>();
+    for (const { running, services } of this.#groups.values()) {
+      for (const [at, checks] of running.entries()) {
+        for (const { localError: code } of checks) {
+          if (code !== undefined) affected.set(code, (affected.get(code) ?? new Set<string>()).add(services[at]!.name));
+        }
+      }
+    }
+    return Array.from(affected, ([code, names]) => ({
+      subject: 'health checks',
+      reason: `${describeLocalError(code)}; keeping the previous results`,
+      services: [...names],
+    }));
+  }
+
   close(): void {
     for (const group of this.#groups.values()) for (const check of group.checks.values()) check.close();
   }
@@ -107,7 +129,11 @@ export class HealthMonitor {
       this.#changed(name, new Set([running]));
       check.onHealth?.(running.health);
     };
-    const running = new RunningCheck(check, onChange, { saved, onNews: () => this.#memory?.noteHeartbeat() });
+    const running = new RunningCheck(check, onChange, {
+      saved,
+      onNews: () => this.#memory?.noteHeartbeat(),
+      onLocalError: (code) => this.#warnOfLocalError(code),
+    });
     void running.decided.then(() => {
       // The first result confirms a restored state.
       if (saved !== undefined) this.#memory?.noteChange();
@@ -116,6 +142,12 @@ export class HealthMonitor {
         this.#log.warn({ ...fields, reason }, 'health check has not passed yet');
     });
     return running;
+  }
+
+  #warnOfLocalError(code: string): void {
+    if (performance.now() - this.#warnedMs < WARNING_INTERVAL_MS) return;
+    this.#warnedMs = performance.now();
+    this.#log.warn({ reason: describeLocalError(code) }, 'cannot run health checks; keeping the previous results');
   }
 
   /** Reports the whole group again after a change of some checks. Only their services are looked into. */
@@ -130,6 +162,9 @@ export class HealthMonitor {
     this.#set(name, group.reported, group.complete);
   }
 }
+
+const describeLocalError = (code: string): string =>
+  `the agent is out of ${code.endsWith('FILE') ? 'file descriptors' : 'memory or processes'} (${code})`;
 
 function withHealth(service: Service, checks: readonly RunningCheck[]): Service {
   if (checks.length === 0 || service.state !== 'up') return service;

@@ -55,7 +55,7 @@ function dialOptions(addresses: readonly string[]): { autoSelectFamily: true; lo
 
 /** If all addresses fail, the error has no message of its own. */
 function explain(error: Error): Error {
-  return error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; ')) : error;
+  return error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; '), { cause: error }) : error;
 }
 
 /** Passes if a connection can be made; with `tls`, the handshake must succeed, too. */
@@ -194,6 +194,7 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
       const addresses = await resolve(host);
       const deadline = Date.now() + timeoutMs;
       const reasons: string[] = [];
+      const errors: unknown[] = [];
       for (const [at, address] of addresses.entries()) {
         const channel = open(address);
         const shareMs = (deadline - Date.now()) / (addresses.length - at);
@@ -204,11 +205,12 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
             return;
           }
           reasons.push(channel.reason || `connection timed out after ${timeoutMs} ms`);
+          errors.push(channel.connectError);
         } finally {
           channel.close();
         }
       }
-      throw new Error(reasons.join('; '));
+      throw new AggregateError(errors, reasons.join('; '));
     },
   };
 }

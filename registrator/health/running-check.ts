@@ -1,4 +1,5 @@
 /** Runs one check until it is closed: the first probe at once, and never two at the same time. */
+import { findLocalError } from '../../lib/host/local-errors.ts';
 import { type Check, type CheckFailure, type CheckState, CheckWarning, type Health, Verdict } from './check.ts';
 
 /** Random share by which each pause is shortened or extended, so that the checks of a host do not run in step. */
@@ -6,22 +7,26 @@ const JITTER = 0.1;
 /** Limit on the interval until the first success, in milliseconds, so that a new service is registered soon. */
 const START_INTERVAL_MS = 1_000;
 
-export interface Persistence {
+export interface RunningCheckOptions {
   /** The state of this check in the previous agent process. */
   readonly saved?: CheckState | undefined;
   /** Called after every heartbeat, which changes the state even if the health stays the same. */
   readonly onNews?: (() => void) | undefined;
+  /** Called after every probe that could not run. */
+  readonly onLocalError?: ((code: string) => void) | undefined;
 }
 
 export class RunningCheck {
   readonly #check: Check;
   readonly #onChange: () => void;
+  readonly #onLocalError: RunningCheckOptions['onLocalError'];
   readonly #verdict: Verdict;
   readonly #startedMs = performance.now();
   #decide: () => void = () => {};
   #probes = 0;
   #hasPassed = false;
   #reason = '';
+  #localError: string | undefined;
   #failure: CheckFailure | undefined;
   #timer: NodeJS.Timeout | undefined;
   #running = false;
@@ -41,9 +46,10 @@ export class RunningCheck {
   });
 
   /** `onChange` is called after every change of `health`. */
-  constructor(check: Check, onChange: () => void, { saved, onNews }: Persistence = {}) {
+  constructor(check: Check, onChange: () => void, { saved, onNews, onLocalError }: RunningCheckOptions = {}) {
     this.#check = check;
     this.#onChange = onChange;
+    this.#onLocalError = onLocalError;
     this.#verdict = new Verdict(check);
     this.#probesNeeded = check.rise;
     const inherited = check.probe.inheritedHealth?.();
@@ -73,6 +79,11 @@ export class RunningCheck {
   /** Undefined while the check does not fail. Later output of the same failure changes nothing. */
   get failure(): CheckFailure | undefined {
     return this.#failure;
+  }
+
+  /** Set while the agent lacks the resources for a probe, such as `EMFILE`. The previous result then stays. */
+  get localError(): string | undefined {
+    return this.#localError;
   }
 
   save(): CheckState {
@@ -111,15 +122,17 @@ export class RunningCheck {
   }
 
   async #probe(): Promise<void> {
-    const { probe, timeoutMs, intervalMs, graceMs } = this.#check;
+    const { probe, timeoutMs, intervalMs } = this.#check;
     const startedMs = performance.now();
     this.#running = true;
     this.#again = false;
     this.#isOutdated = false;
     let reason = '';
+    let localError: string | undefined;
     try {
       await probe.run(timeoutMs, this.#closing.signal);
     } catch (error) {
+      localError = findLocalError(error);
       if (!(error instanceof CheckWarning))
         reason = error instanceof Error ? error.message || error.name : String(error);
     }
@@ -127,6 +140,21 @@ export class RunningCheck {
     this.#running = false;
     if (this.#closing.signal.aborted) return;
     if (this.#isOutdated) return this.#probeSoon();
+    this.#localError = localError;
+    if (localError === undefined) this.#count(reason);
+    else this.#onLocalError?.(localError);
+    if (this.#again) {
+      void this.#probe();
+      return;
+    }
+    const pauseMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
+    const jitter = 1 - JITTER + 2 * JITTER * Math.random();
+    this.#timer = setTimeout(() => void this.#probe(), Math.max(0, pauseMs * jitter - (performance.now() - startedMs)));
+  }
+
+  /** `reason` is empty if the probe has passed. */
+  #count(reason: string): void {
+    const { probe, graceMs } = this.#check;
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
     const counts = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
@@ -136,12 +164,5 @@ export class RunningCheck {
       this.#onChange();
     }
     if (++this.#probes >= this.#probesNeeded) this.#decide();
-    if (this.#again) {
-      void this.#probe();
-      return;
-    }
-    const pauseMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
-    const jitter = 1 - JITTER + 2 * JITTER * Math.random();
-    this.#timer = setTimeout(() => void this.#probe(), Math.max(0, pauseMs * jitter - (performance.now() - startedMs)));
   }
 }

@@ -11,6 +11,7 @@ import { AssertionError } from '../../core/util/assert.ts';
 import { stream } from '../../lib/grpc/call/service.ts';
 import { Http2Connection, type Http2Options } from '../../lib/grpc/http2/connection.ts';
 import { grpcHandler } from '../../lib/grpc/server/server.ts';
+import { shareConnectionBudget } from '../../lib/host/descriptors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from '../../lib/http/certificate.ts';
 import type { ServiceLookup } from '../catalog/service-lookup.ts';
@@ -76,6 +77,7 @@ export async function serveXds(
   const accept = (socket: Socket): void => void new Http2Connection(socket, http2);
   const server = tls === undefined ? createServer({ noDelay: true }, accept) : secured(accept, tls, log);
   server.maxConnections = CONNECTIONS_MAX;
+  shareConnectionBudget(server);
   // With TLS, they exist before the handshake ends.
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {

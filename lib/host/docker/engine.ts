@@ -34,8 +34,8 @@ export class EngineError extends Error {
   /** HTTP status of the response; 0 for other errors. */
   readonly status: number;
 
-  constructor(message: string, status = 0) {
-    super(message);
+  constructor(message: string, status = 0, options?: ErrorOptions) {
+    super(message, options);
     this.status = status;
   }
 }
@@ -393,7 +393,11 @@ export class DockerEngine {
       );
       call.on('error', (error) => {
         clearTimeout(timer);
-        reject(error instanceof EngineError ? error : new EngineError(callFault(path, error, this.#address)));
+        reject(
+          error instanceof EngineError
+            ? error
+            : new EngineError(callFault(path, error, this.#address), 0, { cause: error }),
+        );
       });
       call.once('response', (response) => {
         clearTimeout(timer);

@@ -2,8 +2,8 @@
  * /debug/vars in the format of Go's expvar, with the values that Node.js provides, and an explanation in place of
  * /debug/pprof.
  */
-import { readFileSync } from 'node:fs';
 import type { Hono } from 'hono';
+import { descriptorLimit } from '../../../lib/host/descriptors.ts';
 import { shownArguments } from '../../config/secrets.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
@@ -42,14 +42,4 @@ function variables({ node, identity }: RpcContext): object {
       raftState: status.isLeader ? 'StateLeader' : role,
     },
   };
-}
-
-/** Returns 0 on systems other than Linux. */
-export function descriptorLimit(): number {
-  try {
-    const soft = /^Max open files\s+(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-    return soft === undefined || !/^\d+$/.test(soft) ? 0 : Number(soft);
-  } catch {
-    return 0;
-  }
 }

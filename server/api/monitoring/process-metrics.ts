@@ -1,7 +1,7 @@
 /** Metrics of the process, under the names that every Prometheus client uses. */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Registry } from 'prom-client';
-import { descriptorLimit } from './debug.ts';
+import { descriptorLimit } from '../../../lib/host/descriptors.ts';
 import { plainMetrics } from './plain-metrics.ts';
 
 export function processMetrics(registry: Registry): void {

@@ -10,7 +10,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { aborted, sleep } from '../../../lib/host/wait.ts';
 import { CHANGES_MAX, Changes } from '../../../registrator/consul/kv/changes.ts';
 import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/consul/kv/watchdog.ts';
-import { WAITING_MAX, Waits } from '../../../registrator/consul/waits.ts';
+import { Waits } from '../../../registrator/consul/waits.ts';
 import { advanceTime } from '../../support/advance-time.ts';
 
 it('returns at once for changes that are no longer remembered', async () => {
@@ -143,7 +143,7 @@ it('refuses one waiting query too many at once, and accepts it when another has 
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
-  const waiting = Array.from({ length: WAITING_MAX }, () => waits.during(() => ended));
+  const waiting = Array.from({ length: waits.max }, () => waits.during(() => ended));
   await expect(waits.during(async () => 1)).rejects.toMatchObject({ status: 429 });
   end();
   await Promise.all(waiting);

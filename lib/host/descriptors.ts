@@ -1,0 +1,32 @@
+/** Keeps incoming connections from using up the file descriptors of this process. */
+import { readFileSync } from 'node:fs';
+import type { Server, Socket } from 'node:net';
+
+/** The rest is for health checks, files and connections to the cluster. */
+const CONNECTIONS_SHARE = 0.75;
+
+let openConnections = 0;
+
+/** Returns 0 on systems other than Linux. */
+export function descriptorLimit(): number {
+  try {
+    const soft = /^Max open files\s+(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
+    return soft === undefined || !/^\d+$/.test(soft) ? 0 : Number(soft);
+  } catch {
+    return 0;
+  }
+}
+
+/** The limit on the connections of all servers that {@link shareConnectionBudget}. */
+export function readConnectionBudget(): number {
+  return Math.floor(descriptorLimit() * CONNECTIONS_SHARE) || Number.POSITIVE_INFINITY;
+}
+
+/** Closes the connections that exceed the budget. */
+export function shareConnectionBudget(server: Server): void {
+  const budget = readConnectionBudget();
+  server.on('connection', (socket: Socket) => {
+    socket.once('close', () => openConnections--);
+    if (++openConnections > budget) socket.destroy();
+  });
+}
