@@ -84,6 +84,7 @@ const allowed: Record<string, readonly string[]> = {
   client: [
     'client/options',
     'model',
+    'lib/flags/duration.ts',
     'lib/formats/schema',
     'lib/grpc/framing',
     'lib/host',

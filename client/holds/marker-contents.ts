@@ -3,10 +3,10 @@ import {
   formatAddressKey,
   MARKERS_PREFIX,
   type MarkerContent,
-  readHoldAttribute,
   writeAddressRecord,
 } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
+import { readHoldAttribute } from './hold-attribute.ts';
 
 /** Must not be modified after it has been published. */
 export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol' | 'attrs'> {

@@ -108,12 +108,3 @@ export function readAddressRecord(text: string): readonly string[] {
   const { instances } = objectOf(text);
   return isStringList(instances) ? (instances as string[]) : [];
 }
-
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 };
-
-/** Returns `fixedMs` for the attribute `hold`. Any value but `true` or a duration opts out, so that a typo is safe. */
-export function readHoldAttribute({ hold = 'true' }: Instance['attrs']): number | undefined {
-  if (hold.toLowerCase() === 'true') return undefined;
-  const [, count = '0', unit = ''] = /^(\d{1,6})([smh])$/.exec(hold) ?? [];
-  return Number(count) * (UNIT_MS[unit] ?? 0);
-}

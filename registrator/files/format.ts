@@ -1,5 +1,6 @@
 /** Parses definition files in TOML, YAML, JSON and HCL, and finds the services in them. */
 
+import { checkHoldAttribute } from '../../client/holds/hold-attribute.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { formatOf, SUFFIXES } from '../../lib/formats/format-of.ts';
 import { parseHcl } from '../../lib/formats/hcl.ts';
@@ -47,7 +48,13 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   if ((detected ?? fallback) === 'native') return { ...readNative(documents), isAmbiguous: detected === undefined };
   const { consul, faults } = readConsulFile(data);
   checkCount(consul.services);
-  return { services: [], written: [], consul, faults, warnings: describeSettings(consul.settings) };
+  const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));
+  return { services: [], written: [], consul, faults, warnings: [...describeSettings(consul.settings), ...warnings] };
+}
+
+function checkAttributes(place: string, attrs: ServiceDefinition['attrs'] | null): string[] {
+  const warning = checkHoldAttribute(attrs ?? {});
+  return warning === undefined ? [] : [`${place}: ${warning}`];
 }
 
 function checkCount({ length }: readonly unknown[]): void {
@@ -64,7 +71,9 @@ export function readNative(documents: readonly unknown[]): Definitions {
   const faults: string[] = [];
   for (const [i, data] of found.entries()) {
     try {
-      services.push(readService(data, `service[${i}]`, warnings));
+      const service = readService(data, `service[${i}]`, warnings);
+      warnings.push(...checkAttributes(`service[${i}]`, service.attrs));
+      services.push(service);
       written.push(data);
     } catch (error) {
       if (!(error instanceof DefinitionError)) throw error;

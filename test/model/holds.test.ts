@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { readHoldAttribute } from '../../client/holds/hold-attribute.ts';
 import { CatalogState, type LostMarker, readRegistration } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES, RECORD_PREFIXES } from '../../model/holds/hold-records.ts';
 import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
@@ -13,13 +14,7 @@ import {
 } from '../../model/holds/saved-catalog.ts';
 import type { CatalogInstance, Registration } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import {
-  coversMarker,
-  HOLD_MS_MAX,
-  MARKERS_PREFIX,
-  readHoldAttribute,
-  writeMarker,
-} from '../../model/services/hold-marker.ts';
+import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, writeMarker } from '../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { runs } from '../support/tier.ts';
 
@@ -260,13 +255,9 @@ describe('expired instances', () => {
   });
 
   it('follow the attribute `hold`', () => {
-    expect(['true', 'false', 'flase', '90s', '5m'].map((hold) => readHoldAttribute({ hold }))).toEqual([
-      undefined,
-      0,
-      0,
-      90_000,
-      300_000,
-    ]);
+    expect(
+      ['true', 'false', 'flase', '90s', '5m', '1h30m', '1d', '9d', '1.5ms'].map((hold) => readHoldAttribute({ hold })),
+    ).toEqual([undefined, 0, 0, 90_000, 300_000, 5_400_000, 86_400_000, 86_400_000, 2]);
     const reader = new Reader().register('a', { fixedMs: 0 }).register('b', { fixedMs: 5_000 }).expire('ab');
     expect([reader.guarded(), reader.wait(5_000).guarded()]).toEqual(['b*', '']);
   });

@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest';
+import { parseDefinitions } from '../../registrator/files/format.ts';
+
+const toml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
+const hcl = (meta: string): string => `service {\n name = "web"\n port = 80\n meta { ${meta} }\n}\n`;
+
+it.each([
+  ['a.toml', toml],
+  ['a.hcl', hcl],
+])('warns about an unreadable hold attribute in %s', (file, define) => {
+  const warn = (attribute: string) => parseDefinitions(file, define(attribute)).warnings;
+  expect(['hold = "1d"', 'hold = "1h30m"', 'hold = false', 'hold = true', 'a = 1'].flatMap(warn)).toEqual([]);
+  expect(warn('Hold = "1 day"')).toEqual([expect.stringContaining('hold = "1 day" turns off outage protection')]);
+});
