@@ -9,6 +9,7 @@ import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
 import { type ConsulFile, readConsulFile } from '../consul/definition/config-file.ts';
 import { describeSettings } from '../consul/definition/settings.ts';
+import { parseKeepingNumbers } from './attribute-numbers.ts';
 import { DefinitionError, readService, type ServiceDefinition } from './definition.ts';
 import { type Dialect, detectDialect } from './dialect.ts';
 
@@ -87,10 +88,10 @@ export function readNative(documents: readonly unknown[]): Definitions {
 function parseText(fileName: string, text: string): unknown[] {
   if (isEmpty(text)) return [];
   try {
-    if (isHcl(fileName)) return [parseHcl(text)];
+    if (isHcl(fileName)) return [parseKeepingNumbers(text, parseHcl)];
     const format = formatOf(fileName);
-    if (format === 'toml') return [parseToml(text)];
-    if (format === 'json') return [parseJson(text)];
+    if (format === 'toml') return [parseKeepingNumbers(text, parseToml)];
+    if (format === 'json') return [parseKeepingNumbers(text, parseJson)];
     // Read every scalar as text, because YAML would convert the version 1.10 to the number 1.1.
     return [...parseYaml(text, { schema: 'failsafe', merge: true })]
       .map(({ data }) => data)

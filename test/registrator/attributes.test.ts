@@ -12,3 +12,14 @@ it.each([
   expect(['hold = "1d"', 'hold = "1h30m"', 'hold = false', 'hold = true', 'a = 1'].flatMap(warn)).toEqual([]);
   expect(warn('Hold = "1 day"')).toEqual([expect.stringContaining('hold = "1 day" turns off outage protection')]);
 });
+
+const NUMBERS = 'version = 1.10, major = 2.0, commit = 1234e56, count = 3, note = "x = 1.10 y"';
+it.each([
+  ['a.toml', toml(NUMBERS)],
+  ['a.hcl', hcl(NUMBERS)],
+  ['a.json', `{"name":"web","port":80.0,"attrs":{${NUMBERS.replace(/(\w\w+) =/g, '"$1":')}}}`],
+])('keeps unquoted numbers in attributes as they are written in %s', (file, text) => {
+  const { services, consul } = parseDefinitions(file, text);
+  const expected = { version: '1.10', major: '2.0', commit: '1234e56', count: '3', note: 'x = 1.10 y' };
+  expect(consul?.services ?? services).toMatchObject([{ port: 80, [consul ? 'meta' : 'attrs']: expected }]);
+});
