@@ -140,7 +140,7 @@ export function parseLayout(text: string): Layout {
 }
 
 /** Every other `SERVICE_*` variable may be a password, as in `SERVICE_DB_PASSWORD`. */
-const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'zone', 'hold']);
+const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
 
 /** The layouts of an agent that selects none. */
 export function defaultLayouts(): Layout[] {

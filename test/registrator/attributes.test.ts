@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { parseDefinitions } from '../../registrator/files/format.ts';
+import { defaultLayouts } from '../../registrator/write/layouts.ts';
 
 const toml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
 const hcl = (meta: string): string => `service {\n name = "web"\n port = 80\n meta { ${meta} }\n}\n`;
@@ -22,4 +23,11 @@ it.each([
   const { services, consul } = parseDefinitions(file, text);
   const expected = { version: '1.10', major: '2.0', commit: '1234e56', count: '3', note: 'x = 1.10 y' };
   expect(consul?.services ?? services).toMatchObject([{ port: 80, [consul ? 'meta' : 'attrs']: expected }]);
+});
+
+it("publishes only the container attributes that Roster's readers act on by default", () => {
+  const known = { weight: '2', priority: '7', zone: 'a', hold: 'false' };
+  const place = { name: 'web', id: 'a', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [] } as const;
+  const pair = defaultLayouts()[1]!.pair({ ...place, origin: 'docker:web', attrs: { ...known, db_password: 'x' } });
+  expect(JSON.parse(pair!.value).attrs).toEqual(known);
 });
