@@ -12,7 +12,7 @@ import { sleep } from '../lib/host/wait.ts';
 import { groupBy } from '../model/fleet/group.ts';
 import type { ReportedProblem } from '../model/fleet/node-record.ts';
 import type { Override } from '../model/services/override.ts';
-import { hostAddresses } from './address/host.ts';
+import { hostNetwork } from './address/host-network.ts';
 import { type AddressRule, hostIp } from './address/rules.ts';
 import type { TaggedRules } from './address/tagged.ts';
 import { type ApiSources, apiSources } from './consul/agent/sources.ts';
@@ -402,6 +402,13 @@ export function gatherServices(
   // Removes what an earlier process with a directory of files has saved.
   if (options.files === undefined) void options.api?.files.apply(new Map());
   const reported = Promise.all(reports);
+  let ip = ownAddress(options);
+  const unwatch = hostNetwork.watch(() => {
+    const previous = ip;
+    ip = ownAddress(options);
+    if (ip !== previous) log.warn({ previous, ip }, "the host's address has changed");
+    for (const source of sources) source.readdress?.();
+  });
   return {
     state,
     heartbeats,
@@ -416,16 +423,25 @@ export function gatherServices(
     },
     definitionErrors: () => sources.flatMap(({ errors = [] }) => errors),
     problems: () =>
-      [monitor, ...sources]
-        .flatMap(({ problems = [] }) => problems)
-        .map(({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services })),
+      [...findDepartedAddresses(state), ...[monitor, ...sources].flatMap(({ problems = [] }) => problems)].map(
+        ({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services }),
+      ),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {
+      unwatch();
       damper?.close();
       monitor.close();
       await Promise.all(sources.map((source) => source.close()));
     },
   };
+}
+
+function findDepartedAddresses(state: DesiredState): ReportedProblem[] {
+  return hostNetwork.departed.flatMap((gone) => {
+    const services = [...state.services().values()].filter(({ ip }) => ip === gone).map(({ name }) => name);
+    const reason = 'the host no longer has this address, and has no other reachable address';
+    return services.length === 0 ? [] : { subject: `address ${gone}`, reason, services };
+  });
 }
 
 const HOST_RULES: readonly AddressRule[] = [{ kind: 'host' }];
@@ -435,7 +451,7 @@ export function containerOptions(options: AgentOptions): ContainerOptions {
   return {
     hostname: options.hostname,
     address: options.address ?? HOST_RULES,
-    hostAddresses,
+    hostAddresses: () => hostNetwork.addresses(),
     allowLoopback: options.allowLoopback ?? false,
     allAddresses: options.allAddresses ?? false,
     taggedAddresses: options.taggedAddresses ?? {},
@@ -456,7 +472,7 @@ export function ownAddress(options: Pick<AgentOptions, 'address' | 'allowLoopbac
   const context = {
     // Most rules do not need them, and each registered service asks.
     get hosts() {
-      return hostAddresses();
+      return hostNetwork.addresses();
     },
     labels: {},
     allowLoopback,

@@ -48,6 +48,8 @@ export interface Source {
   readonly errors?: readonly string[];
   /** Shown by `rosterctl failing`. Read every second. */
   readonly problems?: readonly ReportedProblem[];
+  /** Called when the host's addresses have changed. */
+  readdress?(): void;
   /** Reads all definitions again. */
   reload?(): Promise<void>;
   close(): Promise<void>;

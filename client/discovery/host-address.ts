@@ -1,7 +1,7 @@
 /** Finds the addresses of this host that other machines can reach, best first. */
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { defaultRoutes } from './default-routes.ts';
+import { type DefaultRoute, defaultRoutes } from './default-routes.ts';
 
 /**
  * Interfaces of container engines, hypervisors and tunnels. Where no default route decides, their addresses come last,
@@ -18,11 +18,13 @@ export interface HostAddress {
  * Returns the addresses of interfaces with a default route first, then those of other physical interfaces, then virtual
  * ones, with IPv4 before IPv6 in each group. Loopback and link-local addresses are left out.
  */
-export function hostAddresses(interfaces = networkInterfaces(), routes = defaultRoutes()): HostAddress[] {
+export function hostAddresses(
+  interfaces = networkInterfaces(),
+  routes: readonly DefaultRoute[] = defaultRoutes(),
+): HostAddress[] {
   const rankOf = (name: string, ip: string): number => {
-    const family = isIPv4(ip) ? 4 : 6;
-    const route = routes.findIndex((found) => found.interface === name && found.family === family);
-    return route >= 0 ? route : routes.length + Number(INNER.test(name)) * 2 + Number(family === 6);
+    const route = routes.findIndex((found) => routesAddress(found, { ip, interface: name }));
+    return route >= 0 ? route : routes.length + Number(isVirtualInterface(name)) * 2 + Number(!isIPv4(ip));
   };
   const found = Object.entries(interfaces).flatMap(([name, addresses]) =>
     (addresses ?? [])
@@ -35,6 +37,11 @@ export function hostAddresses(interfaces = networkInterfaces(), routes = default
   );
   return found.sort((a, b) => a.rank - b.rank).map(({ ip, interface: name }) => ({ ip, interface: name }));
 }
+
+export const isVirtualInterface = (name: string): boolean => INNER.test(name);
+
+export const routesAddress = (route: DefaultRoute, address: HostAddress): boolean =>
+  route.interface === address.interface && route.family === (isIPv4(address.ip) ? 4 : 6);
 
 export function isLinkLocal(ip: string): boolean {
   return ip.startsWith('169.254.') || /^fe[89ab]/i.test(ip);

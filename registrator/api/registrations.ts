@@ -85,6 +85,23 @@ export class Registrations implements Source {
     this.#hostnames?.close();
   }
 
+  /** Moves the services that were registered without an address. */
+  readdress(): void {
+    void this.#inTurn(async () => {
+      const ip = this.address;
+      if (ip === undefined) return;
+      const context = { ...this.#context!, ownAddress: () => ip };
+      const { forms, state } = this.#options;
+      for (const entry of [...this.#entries.values()]) {
+        const { request, service } = entry;
+        if (service.ip === ip) continue;
+        const registration = forms[request.form]!(request.body, context, state !== undefined);
+        if (registration.service.ip === service.ip) continue;
+        this.#succeed([entry], this.#entry(registration, request, false), registration);
+      }
+    });
+  }
+
   /** Resolves when the saved registrations have been restored, and all earlier changes are complete. */
   async idle(): Promise<void> {
     await this.#last;
@@ -161,13 +178,7 @@ export class Registrations implements Source {
       const entry = this.#entry(registration, request, false);
       if (entry.keep) await this.#save(entry);
       for (const before of replaced) if (!entry.keep || fullName(before.service) !== name) await this.#unsave(before);
-      for (const [at, check] of entry.checks.entries()) {
-        const before = this.findCheck(check.id);
-        if (before === check) check.registered = registration.checks[at]!;
-        else if (before !== undefined && (entry.service.consul || (before.hasTtl && check.hasTtl)))
-          check.inherit(before);
-      }
-      this.#replace(replaced, entry);
+      this.#succeed(replaced, entry, registration);
       for (const reason of replaced.length === 0 ? (registration.omissions ?? []) : []) {
         this.#context!.log.warn({ service: name, reason }, 'part of a service definition is not supported');
       }
@@ -191,6 +202,16 @@ export class Registrations implements Source {
   /** Records the status of all TTL checks of a service. */
   report(service: string, status: CheckStatus, output: string): void {
     for (const check of this.#entries.get(service)?.checks ?? []) check.report(status, output);
+  }
+
+  /** Replaces entries with one whose checks take over their results. */
+  #succeed(replaced: readonly Entry[], entry: Entry, registration: Registration): void {
+    for (const [at, check] of entry.checks.entries()) {
+      const before = this.findCheck(check.id);
+      if (before === check) check.registered = registration.checks[at]!;
+      else if (before !== undefined && (entry.service.consul || (before.hasTtl && check.hasTtl))) check.inherit(before);
+    }
+    this.#replace(replaced, entry);
   }
 
   #inTurn<T>(change: () => Promise<T>): Promise<T> {

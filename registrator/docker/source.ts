@@ -122,6 +122,10 @@ export class DockerSource implements Source {
     this.#finished ??= this.#run();
   }
 
+  readdress(): void {
+    if (this.#hasListed) for (const id of this.#containers.keys()) void this.#look(id);
+  }
+
   async close(): Promise<void> {
     this.#stopping.abort();
     for (const container of this.#containers.values()) container.close();

@@ -58,7 +58,7 @@ export interface FileSourceOptions {
 }
 
 interface KnownFile {
-  /** mtime, size and inode of the last version that was read, valid or not. */
+  /** mtime, size and inode of the last version that was read, valid or not, and the host's address at that time. */
   stamp: string;
   services: readonly Service[];
   /** The definition of each of `services`, as it was written. */
@@ -143,6 +143,10 @@ export class FileSource implements Source {
     return reloaded;
   }
 
+  readdress(): void {
+    this.#scan();
+  }
+
   #unwatched(error: unknown): void {
     const fields = { folder: this.#options.folder, reason: messageOf(error) };
     if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) {
@@ -206,7 +210,8 @@ export class FileSource implements Source {
 
   async #read(names: readonly string[], isForced: boolean): Promise<void> {
     let settled = true;
-    for (const name of names) settled = (await this.#look(name, isForced)) && settled;
+    const ip = this.#options.ip();
+    for (const name of names) settled = (await this.#look(name, ip, isForced)) && settled;
     for (const [name, file] of this.#files) {
       if (!names.includes(name)) settled = this.#missing(name, file, isForced) && settled;
     }
@@ -284,7 +289,7 @@ export class FileSource implements Source {
   }
 
   /** Reads a file if it has changed. Returns false if it may be incomplete and must be read again soon. */
-  async #look(name: string, isForced: boolean): Promise<boolean> {
+  async #look(name: string, ip: string | undefined, isForced: boolean): Promise<boolean> {
     const path = join(this.#options.folder, name);
     const known = this.#files.get(name);
     const file: KnownFile = known ?? { stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined };
@@ -297,7 +302,7 @@ export class FileSource implements Source {
       return true;
     }
     if (!stats.isFile()) return true;
-    const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}`;
+    const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}/${ip}`;
     file.goneSinceMs = undefined;
     if (file.stamp === stamp && !isForced) return true;
     // Round down to whole milliseconds, like the clock. Otherwise a file written in this millisecond would seem to be

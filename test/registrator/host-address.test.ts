@@ -1,4 +1,7 @@
 import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { defaultRoutes } from '../../client/discovery/default-routes.ts';
@@ -10,15 +13,16 @@ const PROGRAM = `
   const { hostIp } = await import('${new URL('../../dist/registrator/address/rules.js', import.meta.url)}');
   console.log(hostIp([{ kind: 'host' }], { hosts: hostAddresses(), labels: {}, allowLoopback: false }));`;
 
-function chosen(context: TestContext, commands: string): string {
+function chosen(context: TestContext, commands: string, program = PROGRAM): string {
   const { ip } = requirePeers(context, 'ip');
   if (process.getuid?.() !== 0) context.skip('needs root for a network namespace');
   const lines = commands.trim().split('\n');
   const script = `set -e; ip() { ${ip} "$@"; }\n${lines.join('\n')}\nexec "$0" --input-type=module -e "$1"`;
   const cwd = fileURLToPath(new URL('../..', import.meta.url));
-  return execFileSync('unshare', ['-n', 'sh', '-c', script, process.execPath, PROGRAM], {
+  return execFileSync('unshare', ['-n', 'sh', '-c', script, process.execPath, program], {
     cwd,
     encoding: 'utf8',
+    timeout: 60_000,
   }).trim();
 }
 
@@ -42,6 +46,37 @@ ${link('wlan0', '192.0.3.7/24')}
 ip route add default via 192.0.3.1 metric 600
 ip route add default via 192.0.2.1 metric 100`;
     expect(chosen(context, commands)).toBe('192.0.2.7');
+  });
+
+  it('moves the services of files and the API when it changes, except those with their own address', (context) => {
+    const { ip } = requirePeers(context, 'ip');
+    const files = mkdtempSync(join(tmpdir(), 'roster-address-'));
+    context.onTestFinished(() => rmSync(files, { recursive: true }));
+    writeFileSync(join(files, 'a.json'), '[{"name":"file","port":1},{"name":"fixed","port":2,"ip":"192.0.2.7"}]');
+    writeFileSync(join(files, 'b.hcl'), 'service { name = "hcl", port = 3 }');
+    const load = (path: string): string => `await import('${new URL(`../../dist/${path}.js`, import.meta.url)}')`;
+    const program = `
+      const { execSync } = await import('node:child_process');
+      const { gatherServices } = ${load('registrator/agent')};
+      const { apiSources } = ${load('registrator/consul/agent/sources')};
+      const { silentLogger } = ${load('lib/host/log')};
+      const api = apiSources(undefined, false);
+      let onChange = () => {};
+      const agent = gatherServices({ hostname: 'h1', files: '${files}', api }, silentLogger, () => onChange());
+      await agent.ready;
+      await api.registrations.register('api', { name: 'api', port: 4, check: { ttl: '1h' } });
+      api.registrations.report('api/h1:api:4', 'passing', '');
+      execSync('${ip} addr flush dev eth0; ${ip} addr add 192.0.2.8/24 dev eth0');
+      const list = () => [...agent.state.services().values()].map(({ name, ip, state }) => [name, ip, state].join(' '));
+      await new Promise((resolve) => {
+        onChange = () => list().filter((line) => line.endsWith('.8 up')).length >= 3 && resolve();
+      });
+      console.log(list().sort().join());
+      await agent.close();`;
+    const commands = `${link('eth0', '192.0.2.7/24')}\nip route add default via 192.0.2.1`;
+    expect(chosen(context, commands, program)).toBe(
+      'api 192.0.2.8 up,file 192.0.2.8 up,fixed 192.0.2.7 up,hcl 192.0.2.8 up',
+    );
   });
 
   it('is that of a physical interface without a default route', (context) => {

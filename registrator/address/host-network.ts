@@ -1,0 +1,107 @@
+/**
+ * Tracks the addresses of this host. The best address changes when it leaves the host, but not when the default route
+ * moves to another interface, as it does when a VPN connects.
+ */
+import { networkInterfaces } from 'node:os';
+import { type DefaultRoute, defaultRoutes } from '../../client/discovery/default-routes.ts';
+import {
+  type HostAddress,
+  hostAddresses,
+  isVirtualInterface,
+  routesAddress,
+} from '../../client/discovery/host-address.ts';
+
+/** Listing the interfaces is slow on a host with many containers. */
+const POLL_MS = 5_000;
+
+export interface NetworkState {
+  readonly interfaces: ReturnType<typeof networkInterfaces>;
+  readonly routes: readonly DefaultRoute[];
+}
+
+const readNetwork = (): NetworkState => ({ interfaces: networkInterfaces(), routes: defaultRoutes() });
+
+export class HostNetwork {
+  readonly #read: () => NetworkState;
+  #addresses: readonly HostAddress[] = [];
+  #departed: readonly string[] = [];
+  #changes = 0;
+  /** The default routes of the first interface that had one. The host returns to it after an interruption. */
+  #homeRoutes: readonly DefaultRoute[] = [];
+  #currentRoutes: readonly DefaultRoute[] = [];
+
+  constructor(read = readNetwork) {
+    this.#read = read;
+  }
+
+  /** Best first. */
+  addresses(): readonly HostAddress[] {
+    let state: NetworkState;
+    try {
+      state = this.#read();
+    } catch {
+      // Listing the interfaces takes a file descriptor.
+      return this.#addresses;
+    }
+    this.#update(state);
+    return this.#addresses;
+  }
+
+  /** The addresses that have left the host, but are still listed because it has no replacement. */
+  get departed(): readonly string[] {
+    return this.#departed;
+  }
+
+  /** Calls `listener` after the addresses have changed. Returns a function that ends this. */
+  watch(listener: () => void): () => void {
+    this.addresses();
+    let seen = this.#changes;
+    const timer = setInterval(() => {
+      this.addresses();
+      if (seen === this.#changes) return;
+      seen = this.#changes;
+      listener();
+    }, POLL_MS).unref();
+    return () => clearInterval(timer);
+  }
+
+  #update({ interfaces, routes: live }: NetworkState): void {
+    const home = this.#homeRoutes[0]?.interface;
+    // IPv4 may come up later than IPv6.
+    const homeRoutes = mergeRoutes(this.#homeRoutes, live, home);
+    const routes = [...homeRoutes, ...this.#currentRoutes, ...live];
+    const found = hostAddresses(this.#inKnownOrder(interfaces), routes);
+    const [best, previous] = [found[0], this.#addresses[0]];
+    const isRouted = best !== undefined && routes.some((route) => routesAddress(route, best));
+    const isGone = ({ ip }: HostAddress): boolean => !found.some((each) => each.ip === ip);
+    // Between two DHCP leases, only a bridge such as docker0 may be left, which other hosts cannot reach.
+    const lacksAddress = best === undefined || (!isRouted && isVirtualInterface(best.interface));
+    if (previous !== undefined && isGone(previous) && lacksAddress) {
+      this.#departed = this.#addresses.filter(isGone).map(({ ip }) => ip);
+      return;
+    }
+    this.#departed = [];
+    this.#currentRoutes = isRouted ? mergeRoutes([], routes, best.interface) : [];
+    this.#homeRoutes = home === undefined ? this.#currentRoutes : homeRoutes;
+    if (JSON.stringify(found) !== JSON.stringify(this.#addresses)) this.#changes++;
+    this.#addresses = found;
+  }
+
+  /** Linux lists a new IPv6 address before the older ones of its interface. */
+  #inKnownOrder(interfaces: NetworkState['interfaces']): NetworkState['interfaces'] {
+    const positions = new Map(this.#addresses.map(({ ip }, at) => [ip, at]));
+    const rank = ({ address }: { address: string }): number => positions.get(address) ?? positions.size;
+    return Object.fromEntries(
+      Object.entries(interfaces).map(([name, list = []]) => [name, list.toSorted((a, b) => rank(a) - rank(b))]),
+    );
+  }
+}
+
+/** Returns at most one route of the interface for each IP family, IPv4 first. */
+function mergeRoutes(known: readonly DefaultRoute[], live: readonly DefaultRoute[], name?: string): DefaultRoute[] {
+  const routes = [...known, ...live].filter((route) => route.interface === name);
+  return [4, 6].flatMap((family) => routes.find((route) => route.family === family) ?? []);
+}
+
+/** Shared, so that all sources, DNS and the node record agree. */
+export const hostNetwork = new HostNetwork();
