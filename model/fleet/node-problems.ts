@@ -1,7 +1,24 @@
-/** The problems of a node's running processes. */
+/** The problems that a node's running processes report, or that their records show together. */
+import { groupBy } from './group.ts';
 import type { ReportedProblem } from './node-record.ts';
-import type { NodeStatus } from './node-status.ts';
+import type { NodeStatus, ProcessStatus } from './node-status.ts';
 
 export function findNodeProblems({ processes }: NodeStatus): ReportedProblem[] {
-  return processes.flatMap(({ state, problems = [] }) => (state === 'alive' ? problems : []));
+  const alive = processes.filter(({ state }) => state === 'alive');
+  const namesakes = groupBy(alive, ({ process }) => process.replace(/#\d+$/, ''));
+  return [...[...namesakes.values()].flatMap(findClones), ...alive.flatMap(({ problems = [] }) => problems)];
+}
+
+/** Agents that register the same service from different addresses under one node name overwrite each other's keys. */
+function findClones(namesakes: readonly ProcessStatus[]): ReportedProblem[] {
+  const claims = namesakes.flatMap(({ services, details: { address } = {} }) =>
+    address === undefined ? [] : Object.keys(services).map((service) => ({ service, address })),
+  );
+  const contested = [...groupBy(claims, ({ service }) => service)].filter(([, all]) =>
+    all.some(({ address }) => address !== all[0]!.address),
+  );
+  if (contested.length === 0) return [];
+  const addresses = [...new Set(contested.flatMap(([, all]) => all.map(({ address }) => address)))].sort();
+  const reason = `the agents at ${addresses.join(', ')} share this node ID, as after cloning a disk; give each a unique --hostname`;
+  return [{ subject: 'node ID', reason, services: contested.map(([service]) => service) }];
 }

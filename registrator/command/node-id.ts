@@ -1,11 +1,15 @@
 /**
  * The node id is the first part of every default service id. It is the host name at first; a state directory keeps it
- * when the host gets another name, for example when the agent's container is created again.
+ * when the host gets another name, for example when the agent's container is created again. A copy of the directory on
+ * another machine starts over with that machine's name.
  */
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { messageOf } from '../../lib/host/log.ts';
+import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
+import { readMachineId } from '../../lib/host/machine-id.ts';
+import { HANDOVER_FILE } from '../state/lease-handover.ts';
+import { compareOrigin, type Machine, saveOrigin } from '../state/origin.ts';
 import { UsageError } from './context.ts';
 import { hostPart } from './values.ts';
 
@@ -15,20 +19,39 @@ const FILE = 'node-id';
  * Returns `chosen`, or else the stored id, or else the host name, and stores it if there is a state directory.
  * @throws UsageError if the directory cannot be used or the stored id is invalid
  */
-export function nodeId(chosen: string | undefined, stateDir: string | undefined, host = hostname()): string {
+export function nodeId(
+  chosen: string | undefined,
+  stateDir: string | undefined,
+  host = hostname(),
+  {
+    machineId = readMachineId(),
+    log = silentLogger,
+  }: { machineId?: Machine['machineId']; log?: Logger | undefined } = {},
+): string {
   if (stateDir === undefined) return chosen ?? host;
   const path = join(stateDir, FILE);
   const stored = readStored(path);
-  const id = chosen ?? stored ?? host;
-  if (id === stored) return id;
-  try {
-    mkdirSync(stateDir, { recursive: true });
-    // Without the flush, a power loss could leave an empty file after the rename.
-    writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
-    renameSync(`${path}.tmp`, path);
-  } catch (error) {
-    throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
+  const origin = compareOrigin(stateDir, { host, machineId });
+  const id = chosen ?? (origin === 'copied' ? undefined : stored) ?? host;
+  if (id !== stored) {
+    try {
+      mkdirSync(stateDir, { recursive: true });
+      // The leases are those of the previous node, whose agent may still use them.
+      if (origin === 'copied') rmSync(join(stateDir, HANDOVER_FILE), { force: true });
+      // Without the flush, a power loss could leave an empty file after the rename.
+      writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
+      renameSync(`${path}.tmp`, path);
+    } catch (error) {
+      throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
+    }
+    if (origin === 'copied' && chosen === undefined) {
+      log.warn(
+        { previous: stored, nodeId: id },
+        'the state directory comes from another machine; using a new node ID; set --hostname to keep the previous ID',
+      );
+    }
   }
+  if (origin !== 'unsure' || id !== stored) saveOrigin(stateDir, { host, machineId });
   return id;
 }
 

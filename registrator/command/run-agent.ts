@@ -151,10 +151,10 @@ export function addAgentFlags(command: Command): Command {
 }
 
 /** @throws UsageError if the flags cannot be used */
-export function agentOptions(flags: AgentFlags, env: Environment, context: CliContext): AgentOptions {
+export function agentOptions(flags: AgentFlags, env: Environment, context: CliContext, log?: Logger): AgentOptions {
   const cluster = findClusterName(flags);
   const options: AgentOptions = {
-    ...serviceOptions(flags, flags.internal),
+    ...serviceOptions(flags, flags.internal, log),
     ...(cluster && { hostname: cluster, markerWriter: formatKubernetesWriter(cluster) }),
     nodeMeta: flags.nodeMeta ?? {},
     isConsulServer: flags.consulServer ?? false,
@@ -192,7 +192,7 @@ function engineOf({ docker }: AgentFlags, env: Environment): LocatedEngine {
 
 export async function runAgent(flags: AgentFlags, env: Environment, context: CliContext): Promise<number> {
   const log = new CountingLog(makeLog(context, flags));
-  const options = agentOptions(flags, env, context);
+  const options = agentOptions(flags, env, context, log);
   const fault = folderFault(options.files);
   // A running agent waits for the folder.
   if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);

@@ -1,5 +1,7 @@
 /** Flags for the names, addresses and keys of services, which the agent and `exec` share. */
+
 import type { Command } from 'commander';
+import type { Logger } from '../../lib/host/log.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../address/rules.ts';
 import type { AgentOptions } from '../agent.ts';
@@ -71,9 +73,9 @@ function checkedLayout(text: string): string {
 }
 
 /** @throws UsageError if two layouts would write below the same prefix */
-export function serviceOptions(flags: ServiceFlags, internal = false) {
+export function serviceOptions(flags: ServiceFlags, internal = false, log?: Logger) {
   const options = {
-    hostname: nodeId(flags.hostname, flags.stateDir),
+    hostname: nodeId(flags.hostname, flags.stateDir, undefined, { log }),
     layouts: layoutsOf(flags),
     address: addressRules(flags, internal),
     allowLoopback: flags.allowLoopback ?? false,

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { nodeId } from '../../registrator/command/node-id.ts';
+import { handOverLeases, inheritLeases } from '../../registrator/state/lease-handover.ts';
 
 describe('the node id', () => {
   let folder: string;
@@ -22,6 +23,28 @@ describe('the node id', () => {
     expect(nodeId(undefined, state, 'h2')).toBe('h1');
     expect(nodeId('n1', state, 'h2')).toBe('n1');
     expect(nodeId(undefined, state, 'h3')).toBe('n1');
+  });
+
+  const boot = (host: string, machineId: string, chosen?: string): string =>
+    nodeId(chosen, folder, host, { machineId });
+
+  it('is replaced on a cloned disk, together with the leases of the original', async () => {
+    boot('template', 'm1');
+    await handOverLeases(folder, [7n]);
+    // The clone may get its name only after its first boot.
+    expect([boot('template', 'm2'), boot('vm2', 'm2'), boot('renamed', 'm2')]).toEqual(['template', 'vm2', 'vm2']);
+    expect(await inheritLeases(folder)).toEqual([]);
+  });
+
+  it('survives a rename, a new machine ID, and a move with --hostname', () => {
+    const ids = [boot('h1', 'm1'), boot('h2', 'm1'), boot('h2', 'm2'), boot('h3', 'm3', 'h1'), boot('h3', 'm3')];
+    expect(ids).toEqual(Array(5).fill('h1'));
+  });
+
+  it('is kept if its origin is unreadable', async () => {
+    boot('h1', 'm1');
+    await writeFile(join(folder, 'node-origin'), '');
+    expect(boot('h2', 'm2')).toBe('h1');
   });
 
   it('is stored again if a power loss has left the file empty', async () => {

@@ -131,3 +131,20 @@ it('limits the problems in a node record, and keeps the services of the others',
   expect(stored).toHaveLength(NODE_PROBLEMS_MAX);
   expect(stored.at(-1)).toMatchObject({ subject: '81 more problems', services: expect.arrayContaining(['s99']) });
 });
+
+it('reports agents at different addresses that share a node ID, until only one is left', async ({ onTestFinished }) => {
+  const start = (address: string, service: string): NodeReporter => {
+    const reporter = new NodeReporter(client, { node: 'clone', role: 'agent', identity: '', log: recordingLog() });
+    reporter.addSources({ services: () => ({ [service]: 1 }), details: () => ({ address, meta: {}, checks: [] }) });
+    reporter.begin();
+    onTestFinished(() => reporter.close());
+    return reporter;
+  };
+  const failing = async () => (await rosterctl(['--endpoints', store.endpoint, 'failing', 'cloned'])).stdout;
+  start('10.0.0.1', 'cloned');
+  start('10.0.0.2', 'unrelated');
+  const clone = start('10.0.0.3', 'cloned');
+  await expect.poll(failing, POLL).toContain('node ID on clone\n  the agents at 10.0.0.1, 10.0.0.3 share');
+  await clone.close();
+  await expect.poll(failing, POLL).toBe('No failing instances reported.\n');
+});
