@@ -3,7 +3,8 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import type { ChangeFlags } from './change.ts';
 import { addSubcommand, addWaitFlags, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
-import { drainInstances, forgetNode, listNodes, resumeInstances } from './nodes.ts';
+import { forgetNode } from './forget-node.ts';
+import { drainInstances, listNodes, resumeInstances } from './nodes.ts';
 import type { PrefixFlags } from './read-fleet.ts';
 
 export function addNodeCommand(program: Command, context: Context): void {
@@ -30,10 +31,10 @@ export function addNodeCommand(program: Command, context: Context): void {
   ).action((name: string, flags: ChangeFlags) => resumeInstances(context, name, flags));
   node
     .command('forget <name>')
-    .description('Removes the records of unreachable processes on a node')
+    .description('Removes the records and overrides of an unreachable or stopped node')
     .addHelpText(
       'after',
-      '\nHeld instances stay; release them with "rosterctl service forget".\nExits with code 1 if the node has no unreachable process.',
+      '\nDrains, maintenance and weights stay while the node has a running agent or a\nregistered instance. Held instances stay; release them with\n"rosterctl service forget". Exits with code 1 if there is nothing to remove.',
     )
     .action((name: string) => forgetNode(context, name));
 }

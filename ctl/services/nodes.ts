@@ -1,8 +1,6 @@
-/** node list, drain, resume and forget. */
+/** node list, drain and resume. */
 
-import { absent, del, unchanged } from '../../client/txn.ts';
 import { groupBy } from '../../model/fleet/group.ts';
-import { formatNodeKey } from '../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { objectOf } from '../../model/json.ts';
 import { DRAINS_PREFIX } from '../../model/services/drain-record.ts';
@@ -79,7 +77,7 @@ function nodeJson(node: NodeStatus, minUnreachableSeconds: number | undefined): 
   };
 }
 
-function findNode({ nodes }: View, name: string): NodeStatus {
+export function findNode({ nodes }: View, name: string): NodeStatus {
   const found = nodes.find((node) => node.name === name);
   if (found !== undefined) return found;
   throw notFound(
@@ -155,24 +153,4 @@ export async function resumeInstances(context: Context, name: string, flags: Cha
   if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE, flags);
   if (instances.length === 0) findNode(view, name);
   printNothing(context, name, 'resume');
-}
-
-export async function forgetNode(context: Context, name: string): Promise<void> {
-  const json = isJson(context);
-  const view = await readFleet(context, { required: ['nodes'] });
-  findNode(view, name);
-  let forgotten = 0;
-  for (const part of view.records) {
-    if (part.kind !== 'process' || part.node !== name) continue;
-    const liveness = formatNodeKey({ node: name, process: part.process, isLiveness: true });
-    const compare = [absent(liveness), unchanged(part.pair, part.pair.mod_revision)];
-    if ((await context.client.txn({ compare, success: [del(part.pair)] }, context.call)).succeeded) forgotten++;
-  }
-  if (forgotten === 0) throw new CommandError(`node ${quote(name)} is alive; stop its agents and renderers instead`);
-  if (json) context.print(JSON.stringify({ node: name, forgotten }));
-  else
-    printText(
-      context,
-      `Forgot ${forgotten === 1 ? 'the unreachable process' : `${forgotten} unreachable processes`} on ${name}.`,
-    );
 }
