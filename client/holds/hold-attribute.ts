@@ -1,12 +1,11 @@
 /** The attribute `hold` of an instance. */
 import { parseDuration } from '../../lib/flags/duration.ts';
-import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
 
 /** Returns the marker's `fixedMs`. Any value but `true` or a duration opts out, so that a typo is safe. */
 export function readHoldAttribute({ hold = 'true' }: Instance['attrs']): number | undefined {
   if (hold.toLowerCase() === 'true') return undefined;
-  return Math.min(Math.ceil(parseDuration(hold) ?? 0), HOLD_MS_MAX);
+  return Math.min(Math.ceil(parseDuration(hold) ?? 0), Number.MAX_SAFE_INTEGER);
 }
 
 /** Returns a warning if the attribute, in any letter case, turns holds off without saying so. */

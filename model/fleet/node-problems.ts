@@ -15,7 +15,7 @@ function findClones(namesakes: readonly ProcessStatus[]): ReportedProblem[] {
     address === undefined ? [] : Object.keys(services).map((service) => ({ service, address })),
   );
   const contested = [...groupBy(claims, ({ service }) => service)].filter(([, all]) =>
-    all.some(({ address }) => address !== all[0]!.address),
+    all.some(({ address }) => address !== all[0]?.address),
   );
   if (contested.length === 0) return [];
   const addresses = [...new Set(contested.flatMap(([, all]) => all.map(({ address }) => address)))].sort();

@@ -34,15 +34,10 @@ async function startLimitedAgent(checks: Record<string, object>) {
   const services = Object.entries(checks).map(([name, service]) => ({ name, port: 80, ...service }));
   await writeFile(join(folder, 'a.yaml'), `${JSON.stringify(services)}\n`);
   const api = await freePort();
-  const agent = spawn(
-    'sh',
-    [
-      ...['-c', `ulimit -n ${DESCRIPTORS_MAX}; exec "$@"`, 'sh', process.execPath],
-      ...['--import', `data:text/javascript,${encodeURIComponent(LEAK)}`, MAIN, 'registrator', '--no-docker'],
-      ...['--endpoints', store.endpoint, '--files', folder, '--hostname', 'h1', '--ip', '127.0.0.1', '--api', `${api}`],
-    ],
-    { stdio: 'ignore' },
-  );
+  const node = [process.execPath, '--import', `data:text/javascript,${encodeURIComponent(LEAK)}`, MAIN];
+  const flags = `--no-docker --endpoints ${store.endpoint} --hostname h1 --ip 127.0.0.1 --api ${api}`.split(' ');
+  const command = [...node, 'registrator', '--files', folder, ...flags];
+  const agent = spawn('sh', ['-c', `ulimit -n ${DESCRIPTORS_MAX}; exec "$@"`, 'sh', ...command], { stdio: 'ignore' });
   const exited = once(agent, 'exit');
   onTestFinished(async () => {
     agent.kill('SIGKILL');
