@@ -1,13 +1,25 @@
 /** The identity of the installed system, which tools that clone virtual machines generate anew. */
 import { existsSync, readFileSync } from 'node:fs';
 
-/** Returns undefined in a container, where the file belongs to the image or to whichever host runs it now. */
+/** Returns undefined in a container without its host's file, because the image's ID changes with every upgrade. */
 export function readMachineId(): string | undefined {
-  const { container, KUBERNETES_SERVICE_HOST: kubernetes } = process.env;
-  if (container || kubernetes || ['/.dockerenv', '/run/.containerenv'].some(existsSync)) return undefined;
   try {
+    if (isInContainer() && !hasHostMachineId(readFileSync('/proc/self/mountinfo', 'latin1'))) return undefined;
     return /^[0-9a-f]{32}$/.exec(readFileSync('/etc/machine-id', 'latin1').trim())?.[0];
   } catch {
     return undefined;
   }
+}
+
+function isInContainer(): boolean {
+  const { container, KUBERNETES_SERVICE_HOST: kubernetes } = process.env;
+  return Boolean(container || kubernetes) || ['/.dockerenv', '/run/.containerenv'].some(existsSync);
+}
+
+/** systemd mounts a temporary ID from the root of /run, which lasts only as long as the container. */
+export function hasHostMachineId(mountinfo: string): boolean {
+  return mountinfo.split('\n').some((line) => {
+    const [, , , source, target] = line.split(' ');
+    return target === '/etc/machine-id' && source !== '/machine-id';
+  });
 }

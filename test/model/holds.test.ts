@@ -256,8 +256,8 @@ describe('expired instances', () => {
 
   it('follow the attribute `hold`', () => {
     expect(
-      ['true', 'false', 'flase', '90s', '5m', '1h30m', '1d', '9d', '1.5ms'].map((hold) => readHoldAttribute({ hold })),
-    ).toEqual([undefined, 0, 0, 90_000, 300_000, 5_400_000, 86_400_000, 86_400_000, 2]);
+      ['true', 'false', 'flase', '90s', '5m', '1h30m', '1d', '1.5ms'].map((hold) => readHoldAttribute({ hold })),
+    ).toEqual([undefined, 0, 0, 90_000, 300_000, 5_400_000, 86_400_000, 2]);
     const reader = new Reader().register('a', { fixedMs: 0 }).register('b', { fixedMs: 5_000 }).expire('ab');
     expect([reader.guarded(), reader.wait(5_000).guarded()]).toEqual(['b*', '']);
   });

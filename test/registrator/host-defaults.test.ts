@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { hasHostMachineId } from '../../lib/host/machine-id.ts';
 import { nodeId } from '../../registrator/command/node-id.ts';
 import { handOverLeases, inheritLeases } from '../../registrator/state/lease-handover.ts';
 
@@ -61,4 +62,14 @@ describe('the node id', () => {
     expect(await readFile(join(folder, 'node-id'), 'utf8')).toBe('a/b\n');
     expect(() => nodeId(undefined, join(folder, 'node-id'), 'h1')).toThrow(/--state-dir: cannot read the node ID/);
   });
+});
+
+it("trusts a container's machine ID only if the host has mounted it", () => {
+  const image = '1 0 0:40 / / rw - overlay overlay rw\n';
+  const mounts = [
+    '',
+    '2 1 8:1 /etc/machine-id /etc/machine-id ro - ext4',
+    '2 1 0:41 /machine-id /etc/machine-id ro - tmpfs',
+  ];
+  expect(mounts.map((mount) => hasHostMachineId(image + mount))).toEqual([false, true, false]);
 });

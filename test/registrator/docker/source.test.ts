@@ -99,6 +99,16 @@ describe('DockerSource', () => {
     ]);
   });
 
+  it("moves containers to the host's new address", async () => {
+    let ip = '10.0.0.7';
+    const port = engine.start('a');
+    await follow({ hostAddresses: () => [{ ip, interface: 'eth0' }] });
+    await sees({ a: [port] });
+    ip = '10.0.0.8';
+    source!.readdress();
+    await expect.poll(() => groups.get('docker:a'), { timeout: 30_000 }).toMatchObject([{ ip, port }]);
+  });
+
   it('follows start, die, restart on another port, and destroy', async () => {
     await follow();
     await isReady();
