@@ -220,7 +220,7 @@ export class FileSource implements Source {
     if (!settled) return this.#scanIn(SETTLE_MS);
     if (isForced) this.#options.consul.invalidate();
     if (this.#isDirty) await this.#applyConsulFiles();
-    this.#isSaved ||= await this.#save();
+    if (!this.#isSaved) this.#isSaved = await this.#save();
     if (this.#ready) return;
     this.#ready = true;
     void this.#options.consul.decided().then(() => this.#sink?.ready());
