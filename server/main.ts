@@ -209,6 +209,7 @@ async function serve(args: string[]): Promise<number> {
   const { tuneV8 } = await import('./programs/v8-settings.ts');
   const options = {
     access,
+    expectsRetention: !configuration.origins.has('auto-compaction-retention'),
     ...(audit === undefined ? {} : { audit }),
     onProgress: (status: string) => manager.working(status),
     onStatus: (status: string) => manager.status(status),

@@ -14,6 +14,7 @@ RUN mkdir -m 700 /var/lib/roster && chown 10001:10001 /var/lib/roster
 ENV PATH=/opt/roster/bin:$PATH \
     NODE_ENV=production \
     ETCD_DATA_DIR=/var/lib/roster \
+    ETCD_INITIAL_AUTO_COMPACTION_RETENTION=24h \
     ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
     ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
 USER 10001:10001

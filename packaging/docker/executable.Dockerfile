@@ -10,6 +10,7 @@ RUN ls /lib/*/libatomic.so.1 || { apt-get update && apt-get install --yes --no-i
 COPY roster /usr/bin/roster
 RUN ln -s roster /usr/bin/rosterctl && mkdir -m 700 /var/lib/roster && chown 10001:10001 /var/lib/roster
 ENV ETCD_DATA_DIR=/var/lib/roster \
+    ETCD_INITIAL_AUTO_COMPACTION_RETENTION=24h \
     ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
     ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
 USER 10001:10001
@@ -30,6 +31,7 @@ FROM scratch
 COPY --from=files /image /
 ENV PATH=/usr/bin \
     ETCD_DATA_DIR=/var/lib/roster \
+    ETCD_INITIAL_AUTO_COMPACTION_RETENTION=24h \
     ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
     ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
 USER 10001:10001

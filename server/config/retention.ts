@@ -9,21 +9,21 @@ export type Retention =
   | { readonly mode: 'revision'; readonly revisions: number };
 
 /** Returns undefined if all history is to be kept. A bare number means hours, or revisions. Throws UsageError. */
-export function parseRetention(mode: 'periodic' | 'revision', text: string): Retention | undefined {
+export function parseRetention(mode: 'periodic' | 'revision', text: string, flag = 'auto-compaction-retention'): Retention | undefined {
   const whole = /^\+?\d+$/.test(text) ? Number(text) : undefined;
   if (mode === 'revision') {
     if (whole === undefined || !Number.isSafeInteger(whole)) {
       throw new UsageError(
-        `error parsing CompactionRetention: --auto-compaction-retention ${JSON.stringify(text)} must be a number of revisions with --auto-compaction-mode revision`,
+        `error parsing CompactionRetention: --${flag} ${JSON.stringify(text)} must be a number of revisions with --auto-compaction-mode revision`,
       );
     }
     return whole === 0 ? undefined : { mode, revisions: whole };
   }
-  const periodMs = whole === undefined ? durationOf(text) : whole * HOUR_MS;
+  const periodMs = whole === undefined ? durationOf(text, flag) : whole * HOUR_MS;
   return periodMs === 0 ? undefined : { mode, periodMs };
 }
 
-function durationOf(text: string): number {
+function durationOf(text: string, flag: string): number {
   try {
     const ms = parseSignedDuration(text);
     if (ms >= 0) return ms;
@@ -31,6 +31,6 @@ function durationOf(text: string): number {
     if (!(error instanceof UsageError)) throw error;
   }
   throw new UsageError(
-    `error parsing CompactionRetention: --auto-compaction-retention ${JSON.stringify(text)} must be a number of hours, or a duration such as 30m`,
+    `error parsing CompactionRetention: --${flag} ${JSON.stringify(text)} must be a number of hours, or a duration such as 30m`,
   );
 }

@@ -142,6 +142,10 @@ export const serveFlags = {
     '0',
     'how much history to keep: a number of hours or a duration such as 30m in periodic mode, or a number of revisions in revision mode (0: keep all history)',
   ),
+  'initial-auto-compaction-retention': text(
+    '0',
+    'default for --auto-compaction-retention in periodic mode, if this flag was set when the member founded its cluster; existing data keeps its history',
+  ),
   'max-txn-ops': whole(128, 1, 1_000_000, 'maximum number of operations in a transaction'),
   'max-request-bytes': whole(1_572_864, 1, REQUEST_BYTES_MAX, 'maximum request size, in bytes'),
   'max-concurrent-streams': whole(
@@ -302,5 +306,7 @@ function settle(values: ServeFlags, given: { has(name: string): boolean }): Serv
   }
   if (!discovers) parseInitialCluster(values['initial-cluster']);
   parseRetention(values['auto-compaction-mode'], values['auto-compaction-retention']);
+  parseRetention('periodic', values['initial-auto-compaction-retention'], 'initial-auto-compaction-retention');
+  if (given.has('auto-compaction-retention')) values['initial-auto-compaction-retention'] = '0';
   return values;
 }

@@ -37,6 +37,7 @@ export async function openMemoryStorage({
     wal,
     identity,
     isNew: true,
+    hasInitialRetention: begin.voters.length > 0,
     recovered: { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] },
     space: { availableBytes: Number.POSITIVE_INFINITY, isFull: false, fits: () => true, look: async () => {} },
     stopWaitingForRoom() {},

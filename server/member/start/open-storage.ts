@@ -43,6 +43,8 @@ export interface Storage {
   identity: Identity;
   /** Whether the directory was empty. */
   isNew: boolean;
+  /** Whether --initial-auto-compaction-retention applies to this data. */
+  hasInitialRetention: boolean;
   space: Pick<DiskSpace, 'availableBytes' | 'fits' | 'isFull' | 'look'>;
   /** Called before the node is stopped, so that a full disk cannot delay it. */
   stopWaitingForRoom(): void;
@@ -64,6 +66,8 @@ export interface StorageOptions {
   founders: (identity: Identity) => Bootstrap | undefined;
   /** See force-new-cluster.ts. */
   forceNewCluster: boolean;
+  /** Recorded if this start founds a cluster. */
+  hasInitialRetention?: boolean;
   /** A sole voter with a damaged or missing log continues from the database: see damaged-log.ts. */
   acceptLoss?: boolean;
   /** Whether the member at these peer URLs belongs to a working cluster. */
@@ -108,9 +112,14 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     });
     const opened = await openLog(disk, machine, dataDir, options);
     keepIdentity(dataDir, opened.identity, log);
+    // A joining member has no voters yet. As leader, it would delete history that its cluster was meant to keep.
+    if (options.hasInitialRetention && opened.isNew && machine.confState.voters.length > 0) {
+      dataDir.mark({ hasInitialRetention: true });
+    }
     return {
       machine,
       ...opened,
+      hasInitialRetention: dataDir.marker.hasInitialRetention === true,
       space: new DiskSpace({
         databasePath: () => dataDir.dbPath,
         databases: backends,

@@ -1,5 +1,6 @@
 /** Warnings about settings that are valid but hardly ever intended. Each says what to do. */
 import type { Logger } from '../../config/log.ts';
+import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { remoteWarning } from '../../storage/disk/file-system.ts';
 import type { Storage } from './open-storage.ts';
@@ -11,6 +12,13 @@ const LOOPBACK = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?::|$)/;
 export function folderWarnings(flags: ServeFlags): string[] {
   const folders = [flags['data-dir'], flags['wal-dir']].filter((path) => path !== '');
   return folders.flatMap((path) => remoteWarning(path) ?? []);
+}
+
+export function historyWarnings(flags: ServeFlags): string[] {
+  if (parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']) !== undefined) return [];
+  return [
+    'history is never compacted automatically, so it can fill the storage quota and block writes; set --auto-compaction-retention to 24h, for example, or to 0 to silence this warning',
+  ];
 }
 
 /** Wildcard addresses work for listening, but others cannot connect to them. */

@@ -18,6 +18,7 @@ import type { ServiceChange } from '../../../registrator/service.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import { startServer } from '../serve/serve.ts';
+import { RETENTION } from '../setup/addresses.ts';
 import { startDemoAgent, startSampleAgent } from './demo-agent.ts';
 import { publishReleases } from './demo-config.ts';
 import { startDemoGrpc } from './demo-grpc.ts';
@@ -65,6 +66,8 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
       url,
       '--advertise-client-urls',
       url,
+      '--auto-compaction-retention',
+      RETENTION,
       // No other member will join.
       '--listen-peer-urls',
       'http://127.0.0.1:0',

@@ -30,6 +30,8 @@ export interface ServeOptions {
   readonly access?: FirstAccess;
   /** Keep everything in memory, and ignore the data directory. Only for new members, which cannot be started again. */
   readonly inMemory?: boolean;
+  /** Warn if nothing compacts the history. */
+  readonly expectsRetention?: boolean;
   /** See --audit-log. */
   readonly audit?: AuditSink;
   /** Called during long work at the start, with a status for people. */

@@ -2,13 +2,14 @@
 import { getHeapStatistics } from 'node:v8';
 import { readAuthToken } from '../../api/security/auth-token.ts';
 import type { Logger } from '../../config/log.ts';
+import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { discovered } from '../../member/discovery/discover.ts';
 import { Measurements } from '../../member/measurements/measurements.ts';
 import { fetchMembers, isHealthy } from '../../member/peer/peer-client.ts';
 import { bootstrap, founders } from '../../member/start/bootstrap.ts';
 import { openMemoryStorage } from '../../member/start/memory-storage.ts';
-import { openStorage, type StorageOptions } from '../../member/start/open-storage.ts';
+import { openStorage, type Storage, type StorageOptions } from '../../member/start/open-storage.ts';
 import { takeOverEtcd } from '../../member/start/take-over-etcd.ts';
 import { type MemberTls, openMemberTls } from '../../transport/tls/member-tls.ts';
 import { RunningClock } from './running-clock.ts';
@@ -63,13 +64,23 @@ async function startWithTls(
   });
   let server: Server | undefined;
   try {
-    server = new Server({ flags, tls, log, storage, measurements, options });
+    server = new Server({ flags: applyInitialRetention(flags, storage), tls, log, storage, measurements, options });
     await server.start(signal);
   } catch (error) {
     await (server === undefined ? storage.close() : server.stop());
     throw error;
   }
   return server;
+}
+
+function applyInitialRetention(flags: ServeFlags, { hasInitialRetention }: Storage): ServeFlags {
+  if (!hasInitialRetention || !wantsInitialRetention(flags)) return flags;
+  return { ...flags, 'auto-compaction-retention': flags['initial-auto-compaction-retention'] };
+}
+
+function wantsInitialRetention(flags: ServeFlags): boolean {
+  const retention = parseRetention('periodic', flags['initial-auto-compaction-retention']);
+  return retention !== undefined && flags['auto-compaction-mode'] === 'periodic';
 }
 
 function storageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: AbortSignal): StorageOptions {
@@ -83,6 +94,7 @@ function storageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: 
     bootstrap: async () => bootstrap(await discovered(flags, log, signal), ask, log),
     founders: (identity) => founders(identity, flags),
     forceNewCluster: flags['force-new-cluster'],
+    hasInitialRetention: wantsInitialRetention(flags),
     isHealthy: (urls) => isHealthy(urls, { tls: tls.peer, timeoutMs: HEALTH_TIMEOUT_MS }),
     limits: {
       minTtlSeconds: Math.ceil((1.5 * flags['election-timeout']) / 1000),

@@ -32,6 +32,7 @@ import { whenReady } from '../../member/start/readiness.ts';
 import { refuseDirectoryOfOther } from '../../member/start/rejoin.ts';
 import {
   folderWarnings,
+  historyWarnings,
   openWarnings,
   peerWarnings,
   warnOfOtherPeerUrls,
@@ -224,6 +225,7 @@ export class Server implements RunningServer {
     this.#run();
     await this.#listeners.listenForMonitoring();
     for (const warning of this.#flagWarnings) this.#log.warn(warning);
+    if (this.#options.expectsRetention) for (const warning of historyWarnings(this.#flags)) this.#log.warn(warning);
     const end = AbortSignal.any([signal, this.#ending.signal]);
     await this.#ready(end);
     if (this.#ending.failure !== undefined) throw this.#ending.failure;

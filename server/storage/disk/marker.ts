@@ -21,6 +21,8 @@ export interface Marker {
    * the database, which ends with this entry.
    */
   readonly completeAt?: number | undefined;
+  /** The member founded its cluster with --initial-auto-compaction-retention. */
+  readonly hasInitialRetention?: true | undefined;
 }
 
 /** Returns undefined if the directory has no marker. Throws a RosterError if it is damaged or from a newer version. */
@@ -43,12 +45,13 @@ export function readMarker(path: string): Marker | undefined {
 }
 
 /** The marker is durable when this returns. */
-export function writeMarker(path: string, { format, identity, completeAt }: Marker): void {
+export function writeMarker(path: string, { format, identity, completeAt, hasInitialRetention }: Marker): void {
   const content = {
     format,
     'cluster-id': identity?.clusterId.toString(16),
     'member-id': identity?.memberId.toString(16),
     'complete-at': completeAt,
+    'initial-retention': hasInitialRetention,
   };
   const descriptor = fs.openSync(`${path}.tmp`, 'w', 0o600);
   try {
@@ -81,7 +84,8 @@ function parse(text: string): Marker | undefined {
     const [clusterId, memberId] = [idOf(value?.['cluster-id']), idOf(value?.['member-id'])];
     if (format === undefined) return undefined;
     const identity = clusterId === undefined || memberId === undefined ? undefined : { clusterId, memberId };
-    return { format, identity, completeAt: count('complete-at') };
+    const hasInitialRetention = value?.['initial-retention'] === true || undefined;
+    return { format, identity, completeAt: count('complete-at'), hasInitialRetention };
   } catch {
     return undefined;
   }
