@@ -3,6 +3,7 @@ import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
 import { similarNames } from '../core/util/similar-names.ts';
 import { UsageError } from '../core/util/usage-error.ts';
+import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 /** `roster`: runs a command. Handles what concerns the process: signals, exit codes and fatal errors. */
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
@@ -64,6 +65,7 @@ const commands: Readonly<Record<string, Command>> = {
   exec: (args) => runWithOwnSignals(args, async () => (await import('../registrator/exec-cli.ts')).runExecCli),
   async confd(args) {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
+    requireSupportedPlatform('the renderer');
     const { signal, manager, onReady } = await managed();
     // A service that the renderer runs or reloads, such as HAProxy, would report its own state as that of this one.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];

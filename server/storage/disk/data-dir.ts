@@ -6,6 +6,7 @@
 import fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { durabilityWarning, requireSupportedPlatform } from '../../../lib/host/platform.ts';
 import { shellWord } from '../../../core/util/shell-words.ts';
 import { DbFolder } from './db-folder.ts';
 import { diskError, systemCode } from './disk-error.ts';
@@ -47,6 +48,7 @@ export interface DataDirOptions {
  * it, it is not a data directory of Roster or from a newer version, or the system refuses access.
  */
 export async function openDataDir(path: string, options: DataDirOptions = {}): Promise<DataDir> {
+  requireSupportedPlatform('a member');
   const root = resolve(path);
   try {
     return await open(root, options);
@@ -58,8 +60,7 @@ export async function openDataDir(path: string, options: DataDirOptions = {}): P
 async function open(root: string, { warn = () => {}, walDir, wait, onWait }: DataDirOptions): Promise<DataDir> {
   makeFolder(root);
   checkMode(root, warn);
-  const remote = remoteWarning(root);
-  if (remote !== undefined) warn(remote);
+  for (const warning of [remoteWarning(root), durabilityWarning()]) if (warning !== undefined) warn(warning);
   const markerPath = join(root, MARKER);
   if (readMarker(markerPath) === undefined) refuseForeign(root);
   const locks = [await lockFolder(root, { what: 'data directory', warn, wait, onWait })];

@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import net from 'node:net';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join, resolve as resolvePath } from 'node:path';
 import { sleep } from '../../../lib/host/wait.ts';
 import { systemCode } from './disk-error.ts';
 
@@ -211,10 +211,24 @@ function parseAnswer(text: string): Answer {
 /** Calls `use` with a path to the file that is short enough for a socket. */
 async function atShortPath<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(path) <= PATH_BYTES_MAX) return use(path);
-  const descriptor = fs.openSync(join(path, '..'), 'r');
+  if (!fs.existsSync('/proc/self/fd')) return throughLink(path, use);
+  const descriptor = fs.openSync(dirname(path), 'r');
   try {
-    return await use(`/proc/self/fd/${descriptor}/${path.slice(path.lastIndexOf('/') + 1)}`);
+    return await use(`/proc/self/fd/${descriptor}/${basename(path)}`);
   } finally {
     fs.closeSync(descriptor);
+  }
+}
+
+async function throughLink<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
+  // Not TMPDIR, which can itself be too long.
+  const directory = fs.mkdtempSync('/tmp/roster-');
+  const link = join(directory, 'link');
+  try {
+    fs.symlinkSync(resolvePath(dirname(path)), link);
+    return await use(join(link, basename(path)));
+  } finally {
+    if (fs.lstatSync(link, { throwIfNoEntry: false })) fs.unlinkSync(link);
+    fs.rmdirSync(directory);
   }
 }
