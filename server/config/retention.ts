@@ -9,7 +9,11 @@ export type Retention =
   | { readonly mode: 'revision'; readonly revisions: number };
 
 /** Returns undefined if all history is to be kept. A bare number means hours, or revisions. Throws UsageError. */
-export function parseRetention(mode: 'periodic' | 'revision', text: string, flag = 'auto-compaction-retention'): Retention | undefined {
+export function parseRetention(
+  mode: 'periodic' | 'revision',
+  text: string,
+  flag = 'auto-compaction-retention',
+): Retention | undefined {
   const whole = /^\+?\d+$/.test(text) ? Number(text) : undefined;
   if (mode === 'revision') {
     if (whole === undefined || !Number.isSafeInteger(whole)) {

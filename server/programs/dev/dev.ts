@@ -18,7 +18,6 @@ import type { ServiceChange } from '../../../registrator/service.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import { startServer } from '../serve/serve.ts';
-import { RETENTION } from '../setup/addresses.ts';
 import { startDemoAgent, startSampleAgent } from './demo-agent.ts';
 import { publishReleases } from './demo-config.ts';
 import { startDemoGrpc } from './demo-grpc.ts';
@@ -67,7 +66,7 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
       '--advertise-client-urls',
       url,
       '--auto-compaction-retention',
-      RETENTION,
+      '1h',
       // No other member will join.
       '--listen-peer-urls',
       'http://127.0.0.1:0',
