@@ -29,6 +29,7 @@ export class KubernetesCluster implements KubernetesStatus {
     this.#log = log;
     this.#api = new ApiClient(new Credentials(options));
     this.source = new KubernetesSource(this.#api, options, log);
+    this.source.isLeader = () => this.isLeader;
   }
 
   get freshness(): Freshness {

@@ -41,6 +41,8 @@ export class KubernetesSource implements Source {
   readonly #lastValid = new Map<string, KubeService['annotations']>();
   readonly #reported = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
+  /** The Services whose mistakes cost them instances or their weight. */
+  readonly #invalid = new Set<string>();
   readonly #changed = new Set<string>();
   readonly #digest = new InstanceDigest();
   #flushing: NodeJS.Immediate | undefined;
@@ -49,6 +51,8 @@ export class KubernetesSource implements Source {
   #isReady = false;
   #uid: string | undefined;
   #running: Promise<void> | undefined;
+  /** Replicas report under one node, so only the leader reports problems. */
+  isLeader: () => boolean = () => true;
 
   constructor(api: KubernetesApi, options: InstanceOptions, log: Logger) {
     this.#api = api;
@@ -92,6 +96,15 @@ export class KubernetesSource implements Source {
 
   get errors(): string[] {
     return [...this.#problems].flatMap(([service, problems]) => problems.map((problem) => `${service}: ${problem}`));
+  }
+
+  get problems(): { subject: string; reason: string; services: string[] }[] {
+    return (this.isLeader() ? [...this.#invalid].sort() : []).map((key) => ({
+      subject: `Kubernetes Service ${key}`,
+      reason: this.#problems.get(key)!.join('; '),
+      // Without instances, only its default name is known.
+      services: [...new Set(this.#reported.get(key)?.map(({ name }) => name) ?? [key.slice(key.indexOf('/') + 1)])],
+    }));
   }
 
   start(sink: Sink): void {
@@ -167,7 +180,11 @@ export class KubernetesSource implements Source {
     const slices = [...this.#slicesByService.get(key)];
     if (service?.annotations[REGISTER] === undefined) this.#lastValid.delete(key);
     if (service === undefined) this.#noteProblems(key, []);
-    const namedPorts = service && resolveNamedPorts(service, slices, this.#namedPorts.get(key));
+    this.#invalid.delete(key);
+    const namedPorts =
+      service?.annotations[REGISTER] === undefined
+        ? undefined
+        : resolveNamedPorts(service, slices, this.#namedPorts.get(key));
     if (namedPorts?.size) this.#namedPorts.set(key, namedPorts);
     else this.#namedPorts.delete(key);
     const outcome = service && this.#describe(key, { service, slices, namedPorts, nodes: this.#nodes.objects });
@@ -196,7 +213,8 @@ export class KubernetesSource implements Source {
   /** As with definition files, a typo must neither empty a service nor put its pods with weight 0 into use. */
   #describe(key: string, objects: ServiceObjects): ServiceOutcome {
     const outcome = describeService(objects, this.#options);
-    if (!isInvalid(outcome)) this.#lastValid.set(key, objects.service.annotations);
+    if (isInvalid(outcome)) this.#invalid.add(key);
+    else this.#lastValid.set(key, objects.service.annotations);
     const annotations = isInvalid(outcome) ? this.#lastValid.get(key) : undefined;
     const kept =
       annotations && describeService({ ...objects, service: { ...objects.service, annotations } }, this.#options);

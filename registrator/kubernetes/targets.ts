@@ -12,7 +12,10 @@ export interface ServiceObjects {
   readonly namedPorts?: NamedPorts | undefined;
 }
 
-/** The numbers that each named `targetPort` last had. They can differ between pods. */
+/**
+ * The numbers that each target port last had, which can differ between pods. They are listed under the name of the
+ * `targetPort` and under the Service port, such as `80/tcp`, because one edit can change either.
+ */
 export type NamedPorts = ReadonlyMap<string, readonly number[]>;
 
 export function resolveNamedPorts(
@@ -21,13 +24,22 @@ export function resolveNamedPorts(
   previous?: NamedPorts,
 ): NamedPorts {
   const resolved = new Map<string, readonly number[]>();
-  for (const { name, targetPort } of service.ports) {
-    if (typeof targetPort === 'number') continue;
-    const numbers = slices.flatMap(({ ports }) => ports.get(name) ?? []);
-    if (numbers.length < slices.length) numbers.push(...(previous?.get(targetPort) ?? []));
-    resolved.set(targetPort, [...new Set(numbers)]);
+  for (const port of service.ports) {
+    const numbers = slices.flatMap(({ ports }) => ports.get(port.name) ?? []);
+    if (numbers.length < slices.length) {
+      numbers.push(
+        ...(listAliases(port)
+          .map((alias) => previous?.get(alias))
+          .find(Boolean) ?? []),
+      );
+    }
+    for (const alias of listAliases(port)) resolved.set(alias, [...new Set(numbers)]);
   }
   return resolved;
+}
+
+function listAliases({ port, protocol, targetPort }: KubePort): string[] {
+  return [...(typeof targetPort === 'string' ? [targetPort] : []), `${port}/${protocol}`];
 }
 
 export interface Target extends KubeEndpoint {

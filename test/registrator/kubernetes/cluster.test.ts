@@ -117,7 +117,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       await expect.poll(() => agent.get('/ready')).toBe('ready\n');
     }
     expect(await site.revisions()).toEqual(valid);
-    expect(await site.ctl('failing')).toMatchObject({ code: 0 });
+    await expect.poll(() => site.ctl('failing')).toMatchObject({ code: 0 });
     expect(await site.ctl('service', 'drain', 'shop', '--node', 'n2')).toMatchObject({ code: 0 });
     await site.lists('shop', [...up(1), '10.244.0.2:8080 draining']);
     await site.ctl('service', 'resume', 'shop', '--node', 'n2');

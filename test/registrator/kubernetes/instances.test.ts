@@ -78,11 +78,14 @@ it('keeps the endpoints of a renamed port until its slices follow', () => {
   expect(summarize({ 'roster.80.name': 'web' }, { ports })).toMatch(/^web\/\S+ 10.1.0.1 8080\nit has no endpoints/);
 });
 
-it('follows the rename of a port with a named targetPort, whichever object changes first', () => {
+it.each([
+  ['web', 'web'],
+  ['web', 'http'],
+])('follows the rename of a port with the targetPort %s, then %s, whichever object changes first', (before, after) => {
   const version = (name: string, ...others: object[]) => ({
     service: SERVICES.reduce({
       metadata: {},
-      spec: { ports: [{ name, port: 80, targetPort: 'web' }, ...others] },
+      spec: { ports: [{ name, port: 80, targetPort: name === '' ? before : after }, ...others] },
     } as object),
     slices: [8080, 8081].map((port) =>
       SLICES.reduce({

@@ -257,3 +257,24 @@ it('rejects a response that is not a list, and too many objects', async () => {
   const items = Array.from({ length: OBJECTS_MAX + 1 }, (_, n) => ({ metadata: { name: `n${n}` } }));
   await expect(list({ metadata: { resourceVersion: '1' }, items })).rejects.toThrow('more than 200000 objects');
 });
+
+it('reports a misconfigured Service while it leads, until the Service is fixed or deleted', async () => {
+  const world = new World([]);
+  const write = async (register: string, isDeleted = false): Promise<void> => {
+    const metadata = { namespace: 'a', name: 'x', annotations: { 'roster.register': register } };
+    world.api.write(SERVICES.path, { metadata, spec: { ports: [{ port: 80 }] } }, isDeleted);
+    await vi.advanceTimersByTimeAsync(5_000);
+  };
+  for (const isDeleted of [false, true]) {
+    await write('ture');
+    expect(world.source.problems).toEqual([
+      { subject: 'Kubernetes Service a/x', reason: expect.stringContaining('"true" or "false"'), services: ['x'] },
+    ]);
+    await write(isDeleted ? 'ture' : 'true', isDeleted);
+    expect(world.source.problems).toEqual([]);
+  }
+  await write('ture');
+  world.source.isLeader = () => false;
+  expect(world.source.problems).toEqual([]);
+  await world.source.close();
+});
