@@ -190,6 +190,8 @@ export type AgentStore =
 export interface AgentParts {
   readonly log?: Logger;
   readonly reporter?: NodeReporter | undefined;
+  /** Called after each change of the services that should be registered. */
+  readonly onDesiredChange?: () => void;
   /** Makes the agent one of several replicas. Returns a writer that runs a reconciler whenever this replica leads. */
   readonly replicate?: ((createReconciler: (target: WriteTarget) => Reconciler) => Writer) | undefined;
 }
@@ -267,6 +269,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
     counts = undefined;
     node.setChecks(state.hostChecks);
     writer.trigger();
+    parts.onDesiredChange?.();
   };
   // The keys of a previous run must be taken over before they expire.
   const gatherMs = Math.min(options.gatherMs ?? AGENT_DEFAULTS.gatherMs, (ttlSeconds * 1_000) / 3);

@@ -57,6 +57,8 @@ export const RULES: readonly Rule[] = [
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
   // Not per service, because a reader of many services watches the whole prefixes.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READERS] },
+  // To end the node drain of an instance that has moved.
+  { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], per: 'service', readwrite: ['agent'] },
   { prefixes: [NODES_PREFIX], per: 'node', readwrite: ['agent', 'renderer'] },
   { prefixes: [PUBLISHED_PREFIX], per: 'node', quotesValues: true, read: ['viewer'], readwrite: ['renderer'] },
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },

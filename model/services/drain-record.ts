@@ -1,8 +1,9 @@
 /**
  * Which commands have drained an instance, so that each `resume` undoes only its own drain. The override cannot hold this,
- * because agents of 0.2.0 reject additional fields. Only rosterctl reads these records.
+ * because agents of 0.2.0 reject additional fields.
  */
 import { isString, objectOf } from '../json.ts';
+import { type InstanceDefinition, readNodeFromId } from './instance.ts';
 import type { OverrideState } from './override.ts';
 
 /** Followed by `<name>/<id>`. */
@@ -19,6 +20,13 @@ export interface Withdrawal {
 export function toOverrideState({ isMaintenance, isServiceDrain, node }: Withdrawal): OverrideState | undefined {
   if (isMaintenance) return 'maintenance';
   return isServiceDrain || node !== undefined ? 'draining' : undefined;
+}
+
+/** `drained` is a node, a Kubernetes cluster, or `<cluster>/<node>`. An instance whose node is unknown has not left. */
+export function hasLeftNode({ id, node }: Pick<InstanceDefinition, 'id' | 'node'>, drained: string): boolean {
+  // A Kubernetes ID starts with the cluster, which also stands in for an unknown node.
+  const owner = readNodeFromId(id);
+  return node !== undefined && node !== owner && ![node, owner, `${owner}/${node}`].includes(drained);
 }
 
 /** The override's `state` wins over a record that contradicts it, because other programs change only the override. */

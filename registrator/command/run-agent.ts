@@ -18,6 +18,7 @@ import { type ContainerFilter, parseFilter } from '../docker/filter.ts';
 import { DIALECTS, type Dialect } from '../files/dialect.ts';
 import type { KubernetesCluster } from '../kubernetes/cluster.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../metadata/naming.ts';
+import { NodeDrains } from '../operate/node-drains.ts';
 import { OverrideWatch, readOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
 import type { Service } from '../service.ts';
@@ -287,6 +288,7 @@ async function follow(
   const reporter = flags.once
     ? undefined
     : markers && new NodeReporter(markers, { node, role: 'agent', identity, ttlSeconds, log });
+  let drains: NodeDrains | undefined;
   const agent = await startAgent(
     { ...options, api, stateDir, isTransient: flags.once === true },
     {
@@ -295,6 +297,7 @@ async function follow(
       markers,
       reporter,
       log,
+      onDesiredChange: () => drains?.trigger(),
       replicate:
         kubernetes &&
         markers &&
@@ -302,9 +305,13 @@ async function follow(
     },
   );
   const overrides = client && new OverrideWatch(client, agent, log);
+  const root = options.layouts?.find(({ kind }) => kind === 'json')?.root;
+  if (client && overrides && root !== undefined && !flags.once) {
+    drains = new NodeDrains({ client, root, listWithdrawn: () => overrides.listWithdrawn(), log });
+  }
   const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
   const closeServers = await openServers(flags, options, parts).catch(async (error) => {
-    await overrides?.close();
+    await Promise.all([overrides?.close(), drains?.close()]);
     await agent.close({ kind: 'keep' });
     throw error;
   });
@@ -327,7 +334,7 @@ async function follow(
   // Address rules that apply to no container at all are probably misspelled.
   const misplaced = log.unplaced > 0 && !found.some(({ origin }) => origin.startsWith('docker:'));
   log.info({ signal: ended, policy }, 'stopping');
-  await overrides?.close();
+  await Promise.all([overrides?.close(), drains?.close()]);
   await agent.close(policy, stop.second);
   await closeServers();
   signals.off('SIGHUP', onHangup);

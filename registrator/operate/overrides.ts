@@ -18,6 +18,7 @@ import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
+import { objectOf } from '../../model/json.ts';
 import { stripPort } from '../../model/services/former-id.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import type { RunningAgent } from '../agent.ts';
@@ -118,6 +119,18 @@ export class OverrideWatch implements RemoteInput {
   /** Undefined if the agent has never had the permission to read the overrides. */
   get freshness(): Freshness | undefined {
     return this.#isDenied ? undefined : this.#tracker.freshness;
+  }
+
+  /** The agent's instances whose state an override sets, by `<name>/<id>`. */
+  listWithdrawn(): Map<string, Service> {
+    if (this.#values.size === 0) return new Map();
+    const services = this.#agent.permittedServices();
+    return new Map(
+      [...this.#values].flatMap(([path, text]) => {
+        const service = services.get(path);
+        return service === undefined || objectOf(text).state === undefined ? [] : [[path, service] as const];
+      }),
+    );
   }
 
   isComplete(): boolean {
