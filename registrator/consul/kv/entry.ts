@@ -11,7 +11,7 @@ import { z } from 'zod';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { type OnDamaged, parseRecord } from './damaged.ts';
 
-const ROOT = '/_roster/consul';
+export const ROOT = '/_roster/consul';
 export const LOCKS_ROOT = `${ROOT}/locks`;
 export const STATES_ROOT = `${ROOT}/keys`;
 export const SESSIONS_ROOT = `${ROOT}/sessions/`;

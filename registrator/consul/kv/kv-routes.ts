@@ -5,7 +5,7 @@ import { Refusal } from '../../api/refusal.ts';
 import { consulJson } from '../views.ts';
 import { entryView, JSON_HEADERS, kvText } from './json.ts';
 import type { Operation } from './operations.ts';
-import { answerError, checkRead, type KvParts, limitValues, SharedReads, setIndex, waited } from './parts.ts';
+import { answerKvError, checkRead, type KvParts, limitValues, SharedReads, setIndex, waited } from './parts.ts';
 import { checkLockSessions } from './session-access.ts';
 
 const UINT64_LIMIT = 2n ** 64n;
@@ -34,7 +34,7 @@ interface Answer {
 export function kvRoutes(parts: KvParts): Hono {
   const app = new Hono().basePath('/v1');
   const shared = new SharedReads();
-  app.onError(answerError);
+  app.onError(answerKvError(parts.root));
   app.use('/kv/*', limitValues);
   app.get('/kv/*', (context) => read(context, parts, shared));
   app.put('/kv/*', (context) => write(context, parts));
@@ -69,9 +69,9 @@ async function read(context: Context, parts: KvParts, shared: SharedReads): Prom
 async function answerOf({ form, name, separator, isPretty }: Query, { root, store }: KvParts): Promise<Answer> {
   const encode = (value: unknown) => Buffer.from(kvText(value, isPretty));
   if (form === 'keys') {
-    const { names, revision } = await store.names(root + name);
+    const { names, revision } = await store.names(root + name, separator);
     const own = names.map((key) => key.slice(root.length));
-    return { revision, body: own.length === 0 && name !== '' ? undefined : encode(folded(own, name, separator)) };
+    return { revision, body: own.length === 0 && name !== '' ? undefined : encode(own) };
   }
   if (form === 'recurse') {
     const { entries, revision } = await store.list(root + name);
@@ -151,14 +151,4 @@ function uint64(text: string): bigint {
   const value = BigInt(text);
   if (value >= UINT64_LIMIT) throw refuse('value out of range');
   return value;
-}
-
-/** Cuts the names after the first separator behind the prefix, and returns each once. */
-function folded(names: readonly string[], prefix: string, separator: string): string[] {
-  if (separator === '') return [...names];
-  const cut = names.map((name) => {
-    const at = name.indexOf(separator, prefix.length);
-    return at < 0 ? name : name.slice(0, at + separator.length);
-  });
-  return [...new Set(cut)];
 }

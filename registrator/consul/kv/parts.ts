@@ -1,11 +1,12 @@
 /** What the routes of the KV store share. */
-import type { Context, MiddlewareHandler } from 'hono';
+import type { Context, ErrorHandler, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { readBlocking, refuseConflicts, refuseOtherDatacenter } from '../query.ts';
 import { clientGone, type Waits } from '../waits.ts';
 import type { Changes } from './changes.ts';
+import { ROOT } from './entry.ts';
 import type { KvAccess } from './kv-access.ts';
 import type { Span } from './requests.ts';
 import type { Sessions } from './sessions.ts';
@@ -81,12 +82,17 @@ export function setIndex(context: Context, revision: number, unchanged = 0): voi
   context.header('x-consul-lastcontact', '0');
 }
 
-export function answerError(error: Error, context: Context): Response {
+/** The store does not say which key it has denied, so the response names both prefixes. */
+export function answerKvError(root: string): ErrorHandler {
+  return (error, context) => answerError(error, context, `needs readwrite permission on ${root} and ${ROOT}/`);
+}
+
+export function answerError(error: Error, context: Context, denial = 'lacks a required permission'): Response {
   if (error instanceof Refusal) return context.text(error.message, error.status);
   if (!(error instanceof RosterError)) throw error;
   if (error.kind === 'unreachable') return context.text('No cluster leader', 500);
   if (error.status === GrpcStatus.PERMISSION_DENIED) {
-    return context.text("Permission denied: the agent's cluster user lacks a required permission", 403);
+    return context.text(`Permission denied: the agent's cluster user ${denial}`, 403);
   }
   return context.text(error.message, error.code === 'RequestTooLarge' ? 413 : 500);
 }

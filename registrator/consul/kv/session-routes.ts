@@ -4,7 +4,7 @@ import { limitBodies, readJson } from '../../api/body.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { consulJson } from '../views.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
-import { answerError, checkRead, type KvParts, SharedReads, setIndex, waited } from './parts.ts';
+import { answerKvError, checkRead, type KvParts, SharedReads, setIndex, waited } from './parts.ts';
 import type { Span } from './requests.ts';
 import { type Session, sessionView } from './session.ts';
 import { checkSession, visibleSessions } from './session-access.ts';
@@ -13,10 +13,10 @@ const ALL: Span = { key: SESSIONS_ROOT, isPrefix: true };
 const READS = ['/session/list', '/session/info/*', '/session/node/*'];
 const CHANGES = ['/session/create', '/session/renew/*', '/session/destroy/*'];
 
-export function sessionRoutes({ sessions, sessionChanges, access, waits }: KvParts): Hono {
+export function sessionRoutes({ root, sessions, sessionChanges, access, waits }: KvParts): Hono {
   const app = new Hono().basePath('/v1');
   const shared = new SharedReads();
-  app.onError(answerError);
+  app.onError(answerKvError(root));
   app.use('/session/*', limitBodies);
   app.on(['POST', 'PUT', 'DELETE'], READS, (context) => refuseMethod(context, 'GET'));
   app.on(['GET', 'POST', 'DELETE'], CHANGES, (context) => refuseMethod(context, 'PUT'));

@@ -9,6 +9,7 @@ import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { Refusal } from '../../api/refusal.ts';
 import { commitOf } from './commit.ts';
 import type { OnDamaged } from './damaged.ts';
+import { listDirectory, type Names } from './directory.ts';
 import { delayKey, type Entry, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey, stateText } from './entry.ts';
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
 import { packed } from './requests.ts';
@@ -76,8 +77,9 @@ export class KvStore {
     return { entries: entriesOf(kvs, states, this.#onDamaged), revision };
   }
 
-  /** Returns all keys that begin with the prefix, without their values. */
-  async names(prefix: string): Promise<{ names: string[]; revision: number }> {
+  /** Returns all keys that begin with the prefix, without their values. With a separator, returns one level. */
+  async names(prefix: string, separator: string): Promise<Names> {
+    if (separator !== '') return listDirectory(this.#client, prefix, separator);
     const { kvs, revision } = await this.#client.getPrefix(prefix, { keysOnly: true });
     return { names: kvs.map(({ key }) => byteStringToUtf8(key)), revision };
   }

@@ -5,7 +5,7 @@ import { Refusal } from '../../api/refusal.ts';
 import { rejectOtherTenantFields } from '../tenancy.ts';
 import { entryView, kvJson, parseWhole, WholeNumber } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';
-import { answerError, type KvParts, limitValues } from './parts.ts';
+import { answerKvError, type KvParts, limitValues } from './parts.ts';
 import { checkLockSessions } from './session-access.ts';
 
 /** Consul's limit since release 1.15; it was 64 before. */
@@ -17,7 +17,7 @@ const READ_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLe
 
 export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
   const app = new Hono().basePath('/v1');
-  app.onError(answerError);
+  app.onError(answerKvError(root));
   app.use('/txn', limitValues);
   app.put('/txn', async (context) => {
     const operations = await readOperations(context, root);

@@ -60,6 +60,18 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
+it("names the prefixes that the agent's own user needs for keys and sessions", async () => {
+  const layouts = [parseLayout('json')];
+  const limited = await startApiAgent({ endpoint: store.endpoint, user: 'ann:pw', layouts, kv: '/config/web' });
+  onTestFinished(() => limited.stop());
+  for (const path of ['/v1/kv/key', '/v1/session/create']) {
+    expect(await ask('root:pw', ['PUT', path], limited)).toMatchObject({
+      status: 403,
+      text: expect.stringContaining('needs readwrite permission on /config/web/ and /_roster/consul/'),
+    });
+  }
+});
+
 describe('the author of a write', () => {
   const authorAt = async (prefix: string) => (await authorsOf(root, (await root.getPrefix(prefix)).kvs, {}))[0];
   const audited = async () =>

@@ -1,6 +1,9 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import { put } from '../../../client/txn.ts';
+import { listDirectory } from '../../../registrator/consul/kv/directory.ts';
 import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { batches } from '../../../registrator/write/plan.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { type RunningStore, startStore } from '../store.ts';
@@ -53,6 +56,25 @@ const next = (agent: Agent, path: string, before: { index: number }) =>
 
 /** The first blocking query starts the watch, and returns at once if it asks for older changes. */
 const watching = (agent: Agent) => next(agent, 'kv/?recurse', { index: 1 });
+
+it('lists a directory without reading the keys of its subdirectories', async () => {
+  const nested = ['größe/', 'last/'].flatMap((name) => Array.from({ length: 1_000 }, (_, at) => `${name}${at}`));
+  const flat = Array.from({ length: 100 }, (_, at) => `key${100 + at}`);
+  const puts = ['', 'größe', 'größe0', ...nested, ...flat].map((key) => put(`/config/dir/${key}`, undefined));
+  await Promise.all(batches(puts).map((success) => client.txn({ success })));
+  const expected = ['', 'größe', 'größe/', 'größe0', ...flat, 'last/'].map((name) => `dir/${name}`);
+  const agent = await start();
+  expect((await read(agent, 'kv/dir/?keys&separator=/')).found).toEqual(expected);
+  expect((await read(agent, 'kv/di?keys&separator=r/')).found).toEqual(['dir/']);
+  let keys = 0;
+  const range: Client['range'] = async (request) => {
+    const page = await client.range(request);
+    keys += page.kvs.length;
+    return page;
+  };
+  expect((await listDirectory({ range }, '/config/dir/', '/')).names).toHaveLength(expected.length);
+  expect(keys).toBeLessThan(nested.length / 4);
+});
 
 describe("blocking queries of Consul's KV store", () => {
   beforeEach(() => client.delete('/config/', { prefix: true }));
