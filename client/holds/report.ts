@@ -1,4 +1,5 @@
 /** Holds in the form that every program uses in its health endpoint, status and metrics. */
+import { groupBy } from '../../model/fleet/group.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 
 export interface HoldStatus {
@@ -25,6 +26,15 @@ export function toHoldStatus(lists: readonly InstanceList[]): HoldStatus[] {
   return [...services].map(([service, { ids, sinceMs }]) => {
     return { service, instances: [...ids].sort(), since: new Date(sinceMs).toISOString() };
   });
+}
+
+/** Combines the holds of several readers in one process. */
+export function mergeHolds(holds: readonly HoldStatus[]): HoldStatus[] {
+  return [...groupBy(holds, ({ service }) => service)].map(([service, all]) => ({
+    service,
+    instances: [...new Set(all.flatMap(({ instances }) => instances))].sort(),
+    since: all.map(({ since }) => since).sort()[0]!,
+  }));
 }
 
 /** One sentence; undefined if nothing is held. */

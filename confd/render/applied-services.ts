@@ -15,6 +15,7 @@ import type { Reads } from '../keys/reader.ts';
 import { inScope } from '../keys/scope.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
+import type { ServiceReader } from '../services/service-reader.ts';
 
 /** By service. {@link ALL_SERVICES} stands for those without instances, if the template lists all. */
 export type ServiceLists = ReadonlyMap<string, AppliedList>;
@@ -71,7 +72,7 @@ export class AppliedServices {
     resource: TemplateResource,
     reads: Reads,
     used: ReadonlySet<string>,
-    unusable?: ReadonlyMap<string, ReadonlySet<string>>,
+    received?: Pick<ServiceReader, 'unusable' | 'held'>,
   ): ServiceLists {
     const lists = new Map<string, AppliedList>();
     const add = (name: string, list: AppliedList): void =>
@@ -82,7 +83,11 @@ export class AppliedServices {
     const hasInstances = (name: string): boolean => catalog!.recordsOf(name).length + catalog!.heldIds(name).length > 0;
     for (const name of new Set([...used, ...others.filter(hasInstances)])) {
       const list = catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' };
-      add(name, { ...list, unusable: [...(unusable?.get(name) ?? [])] });
+      add(name, {
+        ...list,
+        held: [...(received?.held.get(name) ?? [])],
+        unusable: [...(received?.unusable.get(name) ?? [])],
+      });
     }
     for (const [layout, name] of this.#findKeyUses(resource, reads)) add(name, this.#fromTree(layout, name));
     return lists;
@@ -158,7 +163,7 @@ export class AppliedServices {
       const [address, json] = INSTANCE_LAYOUTS.map((layout) =>
         digestInstances(records.filter((record) => record.layout === layout).map(({ instance }) => instance)),
       );
-      return { address, json, held: catalog.heldIds(name) };
+      return { address, json };
     };
     const list = this.#cached(name, 'catalog', read);
     return catalog.hasDetails(name) ? list : { ...list, json: undefined };

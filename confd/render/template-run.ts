@@ -119,7 +119,7 @@ export class TemplateRun {
       this.#resource,
       this.#last.reads,
       this.usedServices,
-      this.#last.services.unusable,
+      this.#last.services,
     );
   }
 

@@ -19,6 +19,8 @@ export class ServiceReader implements ServiceSource {
   readonly used = new Set<string>();
   /** By service: the IDs of the instances that the render has received although they are not usable. */
   readonly unusable = new Map<string, Set<string>>();
+  /** By service: the IDs of the held instances that the render has received. Its filters can exclude others. */
+  readonly held = new Map<string, Set<string>>();
   readonly #listed = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
@@ -57,8 +59,9 @@ export class ServiceReader implements ServiceSource {
       .map(toServiceInstance)
       .filter(({ state, status }) => states.some((wanted) => [state, status, 'any'].includes(wanted)))
       .sort((a, b) => compareText(a.id, b.id));
-    for (const { id, state } of selected) {
-      if (state !== 'up') this.unusable.set(name, (this.unusable.get(name) ?? new Set<string>()).add(id));
+    for (const { id, state, held } of selected) {
+      if (state !== 'up') addId(this.unusable, name, id);
+      if (held) addId(this.held, name, id);
     }
     return selected;
   }
@@ -74,6 +77,7 @@ export class ServiceReader implements ServiceSource {
       const instances = catalog.select(name).filter(({ held }) => this.#seesHeld || !held);
       if (instances.length === 0) return [];
       this.#listed.add(name);
+      for (const { id, held } of instances) if (held) addId(this.held, name, id);
       return { name, tags: sortText([...new Set(instances.flatMap(({ tags }) => tags))]) };
     });
   }
@@ -87,6 +91,10 @@ export class ServiceReader implements ServiceSource {
     this.#isIncomplete = true;
     return undefined;
   }
+}
+
+function addId(ids: Map<string, Set<string>>, name: string, id: string): void {
+  ids.set(name, (ids.get(name) ?? new Set<string>()).add(id));
 }
 
 function toServiceInstance(instance: CatalogInstance): ServiceInstance {

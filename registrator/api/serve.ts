@@ -1,6 +1,5 @@
 /** Serves the agent's API, on TCP ports and unix sockets. */
 import { Hono, type MiddlewareHandler } from 'hono';
-import type { Readers } from '../../client/mirror/report.ts';
 import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent.ts';
@@ -12,7 +11,7 @@ import { consulRoutes } from '../consul/routes.ts';
 import { rejectOtherTenants } from '../consul/tenancy.ts';
 import { unavailableRoutes } from '../consul/unavailable.ts';
 import { WAITING_MAX, type Waits } from '../consul/waits.ts';
-import { endpoints } from '../operate/http.ts';
+import { endpoints, type Observed } from '../operate/http.ts';
 import { serveApp } from '../operate/serve.ts';
 import { limitMostBodies } from './body.ts';
 import { Pacer } from './pacer.ts';
@@ -37,7 +36,7 @@ export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   /** Checks permissions before any route runs. */
   readonly guard: Hono;
   readonly datacenter?: string | undefined;
-  readonly readers?: () => Readers;
+  readonly observed?: Observed;
   readonly hasLeader: () => Promise<boolean>;
   readonly listMembers?: ListMembers | undefined;
   readonly dnsAddress?: DnsAddress | undefined;
@@ -55,7 +54,7 @@ export function serveApi(
     hasLeader,
     listMembers,
     dnsAddress,
-    readers,
+    observed,
     datacenter = DEFAULT_DATACENTER,
     ...options
   }: ApiOptions,
@@ -75,7 +74,7 @@ export function serveApi(
   app.on(['PUT', 'POST', 'DELETE'], PACED, paceWith(new Pacer()));
   app.route('/', serviceRoutes(agent, sources.registrations));
   app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers, dnsAddress }));
-  app.route('/', endpoints(agent, { readers }));
+  app.route('/', endpoints(agent, observed));
   app.route('/', more);
   app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));
   app.get('/', (context) => context.text(HELP));

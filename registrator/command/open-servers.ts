@@ -5,6 +5,7 @@ import { Hono } from 'hono';
 import type { Client } from '../../client/client.ts';
 import { catalogFile } from '../../client/holds/catalog-storage.ts';
 import { probeAnyAddress } from '../../client/holds/prober.ts';
+import { mergeHolds } from '../../client/holds/report.ts';
 import type { Credentials } from '../../client/login.ts';
 import type { Readers } from '../../client/mirror/report.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
@@ -125,24 +126,19 @@ export async function openServers(
     kubernetes: kubernetes?.freshness,
     ...kv?.readers(),
   });
-  // Once the API has started the full catalog, that has the same services too.
-  const holds = () => (catalog?.knows() ? catalog : onDemand)?.holds ?? [];
+  // Each catalog holds only the instances that it has seen.
+  const holds = () => mergeHolds([catalog, onDemand].flatMap((each) => each?.holds ?? []));
   parts.reporter?.addSources({ readers, holds });
   if (parts.reporter !== undefined) agent.node.reportTo(parts.reporter);
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
   const xds = xdsListen === undefined ? undefined : new Usage();
+  const observed = { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning };
   const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
   const allowedHosts = hostname === undefined ? allowHost : [hostname, ...allowHost];
   const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   if (listen !== undefined || sources !== undefined) callers.start();
   if (listen !== undefined) {
-    const app = new Hono()
-      .route('/', guard)
-      .route(
-        '/',
-        endpoints(agent, { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning }),
-      )
-      .route('/', targets);
+    const app = new Hono().route('/', guard).route('/', endpoints(agent, observed)).route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
   if (sources !== undefined) {
@@ -161,7 +157,7 @@ export async function openServers(
       log,
       waits,
       guard,
-      readers,
+      observed,
       hasLeader,
       listMembers,
       datacenter,

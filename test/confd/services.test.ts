@@ -173,6 +173,19 @@ describe('service and services', () => {
     await Promise.all([shows('all', 'c '), shows('blue', '')]);
   });
 
+  it('report an instance that is held for its tag only in the files that list it', async () => {
+    const expire = await registerMarked({ a: { tags: ['blue'] } });
+    await registerMarked({ b: {}, c: {} });
+    await define('all', IDS);
+    await define('blue', IDS.replace('web', 'blue.web'));
+    const { verdict } = startPublishing(holding());
+    await untilMarked(3);
+    await expire();
+    await Promise.all([shows('all', 'b c '), shows('blue', 'a* ')]);
+    await eventually(() => verdict('all')).toBe('applied');
+    expect(await verdict('blue')).toBe('pending');
+  });
+
   it('do not show a drained instance again while the watch of addresses is behind', async () => {
     await shop.put({ '/services/web/a': '10.0.0.1:80', '/catalog/web/a': document(), '/catalog/web/z': document() });
     let resume = () => {};

@@ -165,6 +165,35 @@ describe.concurrent('service and node commands', () => {
       });
     }));
 
+  it('end a node drain for the instances that move, and keep their other overrides', ({ expect }) =>
+    withSite(async (site) => {
+      const services = ['x', 'y', 'z'].map((id, at) => ({ name: 'web', id, port: 81 + at }));
+      const first = await site.agent('a', services);
+      for (const line of ['service weight web x 5', 'service drain web y', 'node drain a']) await site.ctl(line);
+      await first.stop();
+      await site.agent('b', services.slice(0, 2));
+      await site.until('get --prefix /_roster/drains/ --keys-only', /^\S+\/z\s*$/);
+      await site.until('service get web', /^x +b .* 5 +healthy.*\ny +b .* draining/m);
+      expect(await output(site, 'service resume web y')).toBe('Resumed y.\n');
+      expect(await output(site, 'node resume a')).toBe('Resumed z.\n');
+    }));
+
+  it("agree with an agent's metrics and health about its holds, on both of its ports", ({ expect }) =>
+    withSite(async (site) => {
+      const [api, listen] = [await freePort(), await freePort()];
+      const read = async (port: number, path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
+      await site.agent('reader', [], [`--api=${api}`, `--listen=${listen}`, '--no-hold-probes']);
+      const owner = await site.agent('a', [{ name: 'web', port: 81 }], ['--ttl=2']);
+      await eventually('the instance', async () => (await read(api, '/v1/health/service/web')).includes('a:web:81'));
+      await site.until('get --prefix /_roster/holds/instances/web/', /leases/);
+      await owner.stop('SIGUSR2');
+      await site.until('node list', /holding 1 instance of web/);
+      for (const port of [api, listen]) {
+        expect(await read(port, '/metrics')).toContain('roster_reader_held_instances{service="web"} 1');
+        expect(await read(port, '/health')).toContain('holding expired instances of "web"');
+      }
+    }));
+
   it('reject a node drain that cannot see the instances', ({ expect }) =>
     withSite(async (site) => {
       await site.agent('a', [{ name: 'web', id: 'custom', port: 81 }], ['--prefix', '/svc']);
