@@ -8,8 +8,8 @@ export interface RequestOptions {
 }
 
 /**
- * What to do about an error: `cancelled` by its signal; `unreachable`: no answer, a write may have been made; `refused`:
- * the request cannot succeed as it is.
+ * What to do about an error: `cancelled` by its signal; `unreachable`: no answer or overload, a write may have been
+ * made; `refused`: the request cannot succeed as it is.
  */
 export type ErrorKind = 'cancelled' | 'unreachable' | 'refused';
 
@@ -42,8 +42,10 @@ export interface Access {
 
 const NOT_FOUND = 404;
 const UNAUTHORIZED = 401;
-/** No leader, a member that stops, or a proxy without a member. */
-const PASSING = 502;
+/** Overload, no leader, a member that stops, or a proxy without a member. */
+const TRANSIENT = [429, 502, 503, 504];
+
+const kindOf = ({ status }: Response): ErrorKind => (TRANSIENT.includes(status) ? 'unreachable' : 'refused');
 
 export class Requests {
   readonly #access: Access;
@@ -88,8 +90,7 @@ export class Requests {
     }
     const { error, code } = await problemOf(response);
     if (response.status === NOT_FOUND && code === 'KeyNotFound') return undefined;
-    const kind = response.status >= PASSING && response.status <= PASSING + 2 ? 'unreachable' : 'refused';
-    throw new StoreError(kind, error, { code, status: response.status });
+    throw new StoreError(kindOf(response), error, { code, status: response.status });
   }
 
   async #logIn(): Promise<string> {
@@ -98,7 +99,7 @@ export class Requests {
     const response = await answered(`${url}/v3/auth/authenticate`, { method: 'POST', body });
     if (response.ok) return ((await response.json()) as { token: string }).token;
     const { error, code } = await problemOf(response);
-    throw new StoreError('refused', error, { code, status: response.status });
+    throw new StoreError(kindOf(response), error, { code, status: response.status });
   }
 }
 

@@ -1,4 +1,7 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { type Change, connect } from '../../client/browser/index.ts';
 import { connect as connectNode } from '../../client/index.ts';
@@ -141,6 +144,16 @@ describe('the client for browsers', () => {
     refuses = false;
     expect([await fourth, await next()]).toEqual(['cut/b=3', 'cut/gone deleted in a gap']);
     scope.WebSocket = WebSocket;
+  });
+
+  it.each([429, 503])('does not take the status %i for a refusal, with or without a login', async (status) => {
+    const proxy = createServer((_request, response) => response.writeHead(status).end()).listen(0, '127.0.0.1');
+    onTestFinished(() => proxy.close().closeAllConnections());
+    await once(proxy, 'listening');
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    for (const access of [{ url }, { url, user: 'web', password: 'w' }]) {
+      await expect(connect(access).get('a')).rejects.toMatchObject({ kind: 'unreachable', status });
+    }
   });
 
   it('logs in, again when its token is no longer valid, and says what is refused', async () => {
