@@ -58,7 +58,8 @@ export async function rethrowNamed(
   if (!isDenial(error)) throw error;
   for (const operation of operations) {
     if (operations.length > 1 && (await isPermitted(client, operation, options).catch(() => true))) continue;
-    const { request_range, request_put, request_delete_range } = operation;
+    const { request_range, request_put, request_delete_range, request_txn } = operation;
+    if (request_txn !== undefined) return rethrowNamed(error, client, request_txn.success, options);
     throw nameDenial(
       error,
       request_range ? 'read' : 'write',

@@ -1,7 +1,9 @@
 /** The model's store interface over a client. */
 
+import { RosterError } from '../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../core/util/bytes.ts';
 import type { Compare, KeyValue, RequestOp, TxnResponse } from '../core/wire/messages.ts';
+import { nestWrites } from '../model/nested-writes.ts';
 import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import { isDenial, nameDenial, rethrowNamed } from './denial.ts';
@@ -37,13 +39,18 @@ export class ClientStore implements Store {
   }
 
   async commit({ conditions, writes }: Transaction): Promise<boolean> {
-    const request = { compare: conditions.map(toCompare), success: writes.map(toOperation) };
-    return (await this.#txn(request)).succeeded;
+    const request = { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
+    try {
+      return (await this.#txn(request)).succeeded;
+    } catch (error) {
+      if (error instanceof RosterError && error.code === 'KeyNotFound') return false;
+      throw error;
+    }
   }
 
   async validate(writes: readonly Write[]): Promise<void> {
     // The store checks both branches, and without conditions this one never runs.
-    await this.#txn({ failure: writes.map(toOperation) });
+    await this.#txn({ failure: toOperations(writes, 0) });
   }
 
   isPermissionDenied(error: unknown): error is Error {
@@ -66,6 +73,11 @@ export function toEntry({ key, value, create_revision, mod_revision, lease, vers
 function toCompare({ key, isPrefix, operator, modRevision }: Condition): Compare {
   const target = isPrefix ? prefixRange(fromByteString(key)) : { key };
   return operator === 'equals' ? unchanged(target, modRevision) : unchangedSince(target, modRevision - 1);
+}
+
+function toOperations(writes: readonly Write[], conditions: number): RequestOp[] {
+  const nest = (success: RequestOp[]): RequestOp => ({ request_txn: { compare: [], success, failure: [] } });
+  return nestWrites(writes.map(toOperation), conditions, nest);
 }
 
 function toOperation({ key, value, lease = 0n }: Write): RequestOp {

@@ -37,7 +37,7 @@ export interface Write {
   readonly key: ByteText;
   /** Undefined deletes the key. */
   readonly value: ByteText | undefined;
-  /** `keep` requires that the key exists. */
+  /** `keep` is also a condition: the key must exist. */
   readonly lease?: bigint | 'keep';
 }
 
@@ -51,9 +51,9 @@ export interface Store {
   get(keys: readonly ByteText[], revision?: number): Promise<Lookup>;
   /** Reads a prefix in pages, all at one revision. */
   list(prefix: ByteText, options?: ListOptions): AsyncIterable<readonly Entry[]>;
-  /** Returns false, and writes nothing, if a condition does not hold. */
+  /** Returns false, and writes nothing, if a condition does not hold. Limited to 4,096 writes; see nested-writes.ts. */
   commit(transaction: Transaction): Promise<boolean>;
-  /** Rejects if permissions or a schema forbid the writes. Writes nothing. */
+  /** Rejects if permissions, a schema or a limit forbid the writes. Writes nothing. */
   validate(writes: readonly Write[]): Promise<void>;
   isPermissionDenied(error: unknown): error is Error;
 }

@@ -1,4 +1,5 @@
 /** The model's store interface over the console's API. */
+import { nestWrites } from '../../model/nested-writes.ts';
 import type { Condition, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
 import { t } from '../text/text.ts';
 import { type Bytes, prefixEnd, shown } from './bytes.ts';
@@ -39,14 +40,19 @@ export class ConsoleStore implements Store {
   }
 
   async commit({ conditions, writes }: Transaction): Promise<boolean> {
-    const request = { compare: conditions.map(toCompare), success: writes.map(toOperation) };
+    const request = { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
     const describe = () => describeUnreadable(conditions) ?? describeUnwritable(writes);
-    return (await this.#nameDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
+    try {
+      return (await this.#nameDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
+    } catch (error) {
+      if (error instanceof StoreError && error.message.endsWith('key not found')) return false;
+      throw error;
+    }
   }
 
   async validate(writes: readonly Write[]): Promise<void> {
     // The store checks both branches, and without conditions this one never runs.
-    await this.#nameDenial(rpc('kv/txn', { failure: writes.map(toOperation) }), () => describeUnwritable(writes));
+    await this.#nameDenial(rpc('kv/txn', { failure: toOperations(writes, 0) }), () => describeUnwritable(writes));
   }
 
   isPermissionDenied(error: unknown): error is Error {
@@ -89,6 +95,10 @@ function toCompare({ key, isPrefix, operator, modRevision }: Condition): object 
     result: operator === 'equals' ? 'EQUAL' : 'LESS',
     mod_revision: String(modRevision),
   };
+}
+
+function toOperations(writes: readonly Write[], conditions: number): object[] {
+  return nestWrites(writes.map(toOperation), conditions, (success) => ({ request_txn: { success } }));
 }
 
 function toOperation({ key, value, lease = 0n }: Write): object {

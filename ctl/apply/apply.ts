@@ -18,19 +18,21 @@ import { folderOf } from '../keys/children.ts';
 import { unsupported } from '../output/print.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
-import { type Outcome, showOutcome } from '../releases/outcome.ts';
+import type { Outcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration } from '../releases/releases.ts';
 import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
 import { shownKey } from '../state/change-text.ts';
 import { ChangeWriter } from '../state/change-writer.ts';
 import type { Change, Wanted } from '../state/changes.ts';
-import { DIFFERS, plural, type ShowFlags, showPlan, writeChanges } from '../state/plan.ts';
+import { DIFFERS, plural, type ShowFlags, writeChanges } from '../state/plan.ts';
+import { warnIfDenied } from '../state/preview.ts';
 import { integer } from '../v3/numbers.ts';
-import { showConflicts } from './conflicts.ts';
 import { type Decision, decide } from './decide.ts';
 import { addMappingFlags, isLossless, type MappingFlags, readPairs } from './mapping.ts';
+import { ApplyOutput } from './output.ts';
 import { Ownership } from './ownership.ts';
+import { PrunedKeys } from './pruned-keys.ts';
 
 interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags {
   prefix: string;
@@ -83,7 +85,8 @@ Examples:
 }
 
 async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {
-  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  const { format, message } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
   if (args.length !== 1) throw new CommandError('apply requires exactly one directory', Exit.BAD_ARGUMENTS);
   if (flags.name === '' || flags.name.includes('/')) {
     throw new CommandError('--name must not be empty or contain slashes', Exit.BAD_ARGUMENTS);
@@ -98,46 +101,57 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
       Exit.INVALID_INPUT,
     );
   }
-  if (wanted.length === 0 && flags.prune === true && flags.force !== true && flags.plan !== true) {
+  if (wanted.length === 0 && flags.prune === true && flags.force !== true) {
     const failure = new CommandError(`${args[0]!} contains no files: nothing was deleted`);
     failure.hint = 'if this is intended, use --force to delete all previously applied keys';
     throw failure;
   }
   const ownership = new Ownership(flags.name, prefix);
   context.because(`applied from ${args[0]!}`);
-  const decision = await decisionOf(context, prefix, wanted, ownership, flags);
+  const pruned = await PrunedKeys.read(context, flags.name, prefix);
+  const decision = await decisionOf(context, prefix, wanted, { ownership, pruned }, flags);
   const { changes, conflicts, records } = decision;
   const { maxTxnOps } = flags;
   const writer = new ChangeWriter(context.client, context.call, maxTxnOps, (change) => ownership.recorded(change));
-  const whole = writer.joinAll(changes);
-  await showPlan(
-    context,
-    {
-      keys: wanted.length,
-      steps: () => [{ changes, unchanged: decision.unchanged }],
-      notes: () => notesOf(decision, whole),
-    },
-    flags,
-  );
-  showConflicts(context, conflicts, flags);
+  const output = new ApplyOutput(context, prefix, decision, flags);
+  await output.showPlan(message !== '' || changes.length === 0 || writer.joinAll(changes));
   await refuseMisfits(context, prefix, changes);
   if (flags.plan === true) {
-    context.print('Plan only: nothing was changed.');
+    const validateRelease = () => prepareRelease(context, prefix, changes, flags).then((publish) => publish?.(0n));
+    if (message === '') await warnIfDenied(context, writer.validate(inParts(changes)));
+    else if (conflicts.length === 0) await warnIfDenied(context, validateRelease());
+    output.showResult('Plan only: nothing was changed.');
     if (changes.length + conflicts.length > 0) context.exitCode = DIFFERS;
     return;
   }
   if (conflicts.length > 0) {
+    output.showResult();
     const failure = new CommandError(`found ${plural(conflicts.length, 'conflict')}: nothing was changed`);
     failure.hint = 'copy the conflicting changes into the directory, or overwrite them with --force';
     throw failure;
   }
-  if (context.globals.message !== '') await release(context, prefix, changes, flags);
-  else if (changes.length > 0) await writeChanges(context, inParts(changes), writer, changes.length);
-  else context.print('Nothing to change.');
-  // A record that another run has changed meanwhile is right already.
-  const recordWriter = new ChangeWriter(context.client, context.call, maxTxnOps);
-  await recordWriter.write(records);
-  await recordWriter.finish();
+  const writeRecords = async (): Promise<void> => {
+    // A record that another run has changed meanwhile is right already.
+    const recordWriter = new ChangeWriter(context.client, context.call, maxTxnOps);
+    await recordWriter.write(records);
+    await recordWriter.finish();
+    await pruned.add(decision.pruned);
+  };
+  const publish = message === '' ? undefined : await prepareRelease(context, prefix, changes, flags);
+  if (publish === undefined) {
+    if (changes.length > 0) await writeChanges(context, inParts(changes), writer, changes.length);
+    output.showResult(changes.length === 0 ? 'Nothing to change.' : undefined);
+    return writeRecords();
+  }
+  const start = async (lease: bigint): Promise<Outcome> => {
+    const outcome = await publish(lease);
+    output.showRelease(outcome);
+    await writeRecords();
+    return outcome;
+  };
+  const promoteAfter = readPromoteAfter(flags);
+  if (promoteAfter === undefined) await start(0n);
+  else await autoPromote(context, prefix, promoteAfter, start);
 }
 
 function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
@@ -147,37 +161,28 @@ function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
   readPromoteAfter(flags);
 }
 
-/** Makes the changes as a release: with a reason, `apply` publishes. */
-async function release(
+/** Returns a function that publishes the changes, or validates them with --plan. Undefined if no release is needed. */
+async function prepareRelease(
   context: Context,
   prefix: ByteString,
   changes: readonly Change[],
   flags: ApplyFlags,
-): Promise<void> {
+): Promise<((lease: bigint) => Promise<Outcome>) | undefined> {
   const configuration = await loadConfiguration(context, prefix);
   const planned = changes.map(({ key, before, after }) => {
     return { key, before: before && toEntry(before), value: after && toByteString(after.value), lease: after?.lease };
   });
-  if (!needsRelease(configuration, { changes: planned, conflicts: [], drift: findDrift(configuration) })) {
-    context.print('Nothing to change.');
-    return;
-  }
+  if (!needsRelease(configuration, { changes: planned, conflicts: [], drift: findDrift(configuration) }))
+    return undefined;
   await checkRelease(context, prefix, applyChanges(configuration, planned));
-  const { name: applied, canary } = flags;
-  const promoteAfter = readPromoteAfter(flags);
-  const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied };
-  const start = async (lease: bigint): Promise<Outcome> => {
+  const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied: flags.name };
+  return async (lease) => {
     // The plan has been shown.
-    const options = { plan: EMPTY_PLAN, canary, lease };
+    const options = { plan: EMPTY_PLAN, flags, lease };
     const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
     if (outcome === undefined) throw overtaken(prefix);
-    if (canary === undefined)
-      context.print(`Published release ${outcome.release} of ${shownKey(prefix)} to all instances.`);
-    else showOutcome(context, prefix, outcome, flags);
     return outcome;
   };
-  if (promoteAfter === undefined) await start(0n);
-  else await autoPromote(context, prefix, promoteAfter, start);
 }
 
 function overtaken(prefix: ByteString): CommandError {
@@ -191,32 +196,23 @@ async function decisionOf(
   context: Context,
   prefix: ByteString,
   wanted: readonly Wanted[],
-  ownership: Ownership,
+  { ownership, pruned }: { ownership: Ownership; pruned: PrunedKeys },
   flags: ApplyFlags,
 ): Promise<Decision> {
   const range = prefixRange(fromByteString(prefix));
   const { header } = await context.client.range({ ...range, count_only: true }, context.call);
   const revision = header?.revision ?? 0;
   const owned = await ownership.read(context, revision);
-  const concerned = new Set([...owned.keys(), ...wanted.map(({ key }) => key)]);
+  const concerned = new Set([...owned.keys(), ...pruned.keys, ...wanted.map(({ key }) => key)]);
   const contradicts = isLossless(flags) ? createConflictTest(wanted, false) : () => false;
   const present = new Map<ByteString, KeyValue>();
   for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
     for (const pair of kvs) if (concerned.has(pair.key) || contradicts(pair)) present.set(pair.key, pair);
   }
+  const unowned = [...present.values()].filter(({ key }) => !owned.has(key));
+  for (const [key, record] of await pruned.findRestored(unowned.map(toEntry), revision)) owned.set(key, record);
   const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(wanted) : () => flags.prune === true;
   return decide({ wanted, present, owned, ownership, isPruned, contradicts, force: flags.force === true });
-}
-
-function notesOf({ changes, left, foreign }: Decision, whole: boolean): string[] {
-  const notes: string[] = [];
-  if (left > 0)
-    notes.push(`No longer in the directory: ${plural(left, 'key')}. Use --prune to delete previously applied keys.`);
-  if (foreign > 0) notes.push(`Keeping ${plural(foreign, 'key')} not managed by rosterctl apply.`);
-  if (!whole && changes.length > 0) {
-    notes.push('The changes do not fit in one transaction, so clients may briefly see a partial update.');
-  }
-  return notes;
 }
 
 function* inParts(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {

@@ -13,6 +13,8 @@ export interface Decision {
   conflicts: Conflict[];
   /** Changes of records whose key stays as it is. */
   records: Change[];
+  /** Keys that `apply` wrote and that lose their record. */
+  pruned: ByteString[];
   unchanged: number;
   /** Keys that were written earlier and are no longer in the folder, if they are not to be deleted. */
   left: number;
@@ -35,7 +37,7 @@ export interface Situation {
 }
 
 export function decide({ wanted, present, owned, ownership, isPruned, contradicts, force }: Situation): Decision {
-  const decision: Decision = { changes: [], conflicts: [], records: [], unchanged: 0, left: 0, foreign: 0 };
+  const decision: Decision = { changes: [], conflicts: [], records: [], pruned: [], unchanged: 0, left: 0, foreign: 0 };
   const add = (change: Change, why: string | undefined) => {
     if (why === undefined || force) decision.changes.push(change);
     else decision.conflicts.push({ change, why });
@@ -50,7 +52,7 @@ export function decide({ wanted, present, owned, ownership, isPruned, contradict
     }
     decision.unchanged++;
     const hash = hashOf(value);
-    if (record?.hash !== hash) decision.records.push(ownership.change(key, record, hash));
+    if (record?.hash !== hash || record.pair === undefined) decision.records.push(ownership.change(key, record, hash));
   }
   const inFolder = new Set(wanted.map(({ key }) => key));
   const intruders = new Map(
@@ -61,8 +63,13 @@ export function decide({ wanted, present, owned, ownership, isPruned, contradict
   for (const [key, record] of owned) {
     if (inFolder.has(key) || intruders.has(key)) continue;
     const before = present.get(key);
-    if (before !== undefined && !isPruned(before)) decision.left++;
-    else if (before !== undefined && record.written) {
+    if (before !== undefined && !isPruned(before)) {
+      decision.left++;
+      if (record.pair === undefined) decision.records.push(ownership.change(key, record, record.hash));
+      continue;
+    }
+    if (record.written) decision.pruned.push(key);
+    if (before !== undefined && record.written) {
       add({ key, before, after: undefined }, conflictOf(before, record));
     } else {
       if (before !== undefined) decision.foreign++;

@@ -18,8 +18,8 @@ export interface Owned {
   hash: string;
   /** False if the key had the right value already when it was first seen. Such a key is never deleted. */
   written: boolean;
-  /** The record itself. */
-  pair: KeyValue;
+  /** The record itself; undefined for a key that a rollback has restored. */
+  pair: KeyValue | undefined;
 }
 
 export class Ownership {

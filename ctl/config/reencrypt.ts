@@ -1,26 +1,37 @@
 /** config reencrypt: moves the secrets under a prefix to the newest key of a key file. */
 import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
 import type { ByteText } from '../../model/byte-text.ts';
 import { SEALED } from '../../model/config/sealed-text.ts';
+import { splitEvery } from '../../model/nested-writes.ts';
 import { ownPrefixAt } from '../../model/prefixes.ts';
 import { readManagedTest } from '../../model/releases/applied.ts';
 import { listAncestors } from '../../model/releases/key-layout.ts';
 import { type Change, findDrift } from '../../model/releases/plan.ts';
-import { assertNoCanary, commit, KEY_WRITES_MAX, prepareRelease } from '../../model/releases/publication.ts';
+import {
+  assertNoCanary,
+  CHANGES_MAX,
+  commit,
+  prepareRelease,
+  validatePublication,
+} from '../../model/releases/publication.ts';
 import { type Entry, readIfPermitted } from '../../model/store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
 import { unsupported } from '../output/print.ts';
+import { keyJson } from '../output/text.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import { getAuthor } from '../releases/publish.ts';
 import { loadConfiguration, openReader, openStore } from '../releases/releases.ts';
 import { shownKey } from '../state/change-text.ts';
 import { DIFFERS, plural } from '../state/plan.ts';
+import { warnIfDenied } from '../state/preview.ts';
 
 type Renewal = Change & { readonly before: Entry };
 
 export async function reencrypt(context: Context, text: string, keys: SecretKeys, isPlan: boolean): Promise<void> {
-  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
   const prefix = folderOf({ prefix: text, separator: '/' });
   const own = ownPrefixAt(prefix);
   if (own !== undefined)
@@ -28,27 +39,42 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
   const entries = [...(await openReader(context).readEntries(prefix).catch(rethrowForUser)).values()];
   if (entries.length === 0) throw new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
   const released = await findReleased(context, entries).catch(rethrowForUser);
-  const { renewals, failures } = await planRenewals(context, prefix, entries, keys);
-  for (const { key } of renewals) context.print(`~ ${shownKey(key)}`);
-  if (renewals.length === 0) context.print('Nothing to change.');
+  const { renewals, failed } = await planRenewals(context, prefix, entries, keys);
+  const print = (line: string): void => (format === 'simple' ? context.print(line) : undefined);
+  for (const { key } of renewals) print(`~ ${shownKey(key)}`);
+  const message = context.globals.message || `Re-encrypt with key ${keys.names[0]}`;
+  context.because(message);
+  const releases: { prefix: string; release: number }[] = [];
+  for (const each of released) {
+    const changes = renewals.filter(({ key }) => key.startsWith(each));
+    for (const part of splitEvery(changes, CHANGES_MAX)) {
+      const { release, drift } = await publish(context, each, part, message, isPlan).catch(rethrowForUser);
+      if (isPlan) continue;
+      releases.push({ prefix: toJsonKey(each), release });
+      const including = drift === 0 ? '' : `, including ${plural(drift, 'drifted key')}`;
+      print(`Published release ${release} of ${shownKey(each)}${including}.`);
+    }
+  }
+  for (const renewal of renewals) {
+    if (!released.some((each) => renewal.key.startsWith(each))) await write(context, renewal, isPlan);
+  }
+  if (renewals.length === 0) print('Nothing to change.');
   else if (isPlan) {
-    context.print('Plan only: nothing was changed.');
+    print('Plan only: nothing was changed.');
     context.exitCode = DIFFERS;
   } else {
-    const message = context.globals.message || `Re-encrypt with key ${keys.names[0]}`;
-    context.because(message);
-    for (const each of released) {
-      const changes = renewals.filter(({ key }) => key.startsWith(each));
-      await publish(context, each, changes, message).catch(rethrowForUser);
-    }
-    for (const renewal of renewals) {
-      if (!released.some((each) => renewal.key.startsWith(each))) await write(context, renewal);
-    }
-    context.print(`Re-encrypted ${plural(renewals.length, 'value')} with key ${keys.names[0]}.`);
-    context.print('Earlier releases, snapshots and backups still need the old key.');
+    print(`Re-encrypted ${plural(renewals.length, 'value')} with key ${keys.names[0]}.`);
+    print('Earlier releases, snapshots and backups still need the old key.');
   }
-  if (failures > 0) throw new CommandError(`cannot re-encrypt ${plural(failures, 'value')}; keep the old key`);
+  if (format === 'json') {
+    const lists = { keys: renewals.map(({ key }) => toJsonKey(key)), failed: failed.map(toJsonKey), releases };
+    context.print(JSON.stringify({ prefix: toJsonKey(prefix), ...lists }));
+  }
+  if (failed.length > 0)
+    throw new CommandError(`cannot re-encrypt ${plural(failed.length, 'value')}; keep the old key`);
 }
+
+const toJsonKey = (key: ByteText): string => keyJson(byteStringToText(key));
 
 /** The configurations that contain the entries. Rejects during a canary, whose promotion could bring back an old key. */
 async function findReleased(context: Context, entries: readonly Entry[]): Promise<ByteText[]> {
@@ -71,7 +97,7 @@ async function planRenewals(context: Context, prefix: ByteText, entries: readonl
       'Warning: no permission to find the keys that rosterctl apply manages; it will report them as conflicts',
     );
   const renewals: Renewal[] = [];
-  let failures = 0;
+  const failed: ByteText[] = [];
   for (const before of entries) {
     const skip = (reason: string): void => context.warnOnce(`skipped ${shownKey(before.key)}: ${reason}`);
     try {
@@ -87,30 +113,33 @@ async function planRenewals(context: Context, prefix: ByteText, entries: readonl
       renewals.push({ key: before.key, before, value });
     } catch (error) {
       skip((error as Error).message);
-      failures++;
+      failed.push(before.key);
     }
   }
-  return { renewals, failures };
+  return { renewals, failed };
 }
 
-async function publish(context: Context, prefix: ByteText, changes: readonly Change[], message: string): Promise<void> {
-  for (let at = 0; at < changes.length; at += KEY_WRITES_MAX) {
-    const configuration = await loadConfiguration(context, prefix);
-    const draft = { changes: changes.slice(at, at + KEY_WRITES_MAX), message, by: getAuthor(context) };
-    const publication = prepareRelease(configuration, draft);
-    if (!(await commit(openStore(context), publication))) throw overtaken(prefix);
-    const { length } = findDrift(configuration);
-    const drift = length === 0 ? '' : `, including ${plural(length, 'drifted key')}`;
-    context.print(`Published release ${publication.release} of ${shownKey(prefix)}${drift}.`);
-  }
+async function publish(
+  context: Context,
+  prefix: ByteText,
+  changes: readonly Change[],
+  message: string,
+  isPlan: boolean,
+): Promise<{ release: number; drift: number }> {
+  const store = openStore(context);
+  const configuration = await loadConfiguration(context, prefix);
+  const publication = prepareRelease(configuration, { changes, message, by: getAuthor(context) });
+  if (isPlan) await warnIfDenied(context, validatePublication(store, publication));
+  else if (!(await commit(store, publication))) throw overtaken(prefix);
+  return { release: publication.release, drift: findDrift(configuration).length };
 }
 
-async function write(context: Context, { key, value, before: { modRevision } }: Renewal): Promise<void> {
-  const isWritten = await openStore(context).commit({
-    conditions: [{ key, operator: 'equals', modRevision }],
-    writes: [{ key, value, lease: 'keep' }],
-  });
-  if (!isWritten) throw overtaken(key);
+async function write(context: Context, { key, value, before }: Renewal, isPlan: boolean): Promise<void> {
+  const store = openStore(context);
+  const writes = [{ key, value, lease: 'keep' as const }];
+  if (isPlan) return warnIfDenied(context, store.validate(writes));
+  const conditions = [{ key, operator: 'equals' as const, modRevision: before.modRevision }];
+  if (!(await store.commit({ conditions, writes }))) throw overtaken(key);
 }
 
 function overtaken(key: ByteText): CommandError {

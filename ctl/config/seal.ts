@@ -29,6 +29,8 @@ store, the console and backups only ever see the encrypted value. To decrypt it,
 applications pass the secretKeyFile option to client.config, and the renderer
 (roster confd) uses --secret-key-file.
 
+With -w json, prints {value}, or {file, key} for --new-key.
+
 Alias: config seal (with --open, it is the same as config decrypt).
 
 Examples:
@@ -38,7 +40,7 @@ Examples:
 
 const DECRYPT_HELP = `
 Reads standard input, or prompts for a value on a terminal. Prints the input
-with every encrypted value replaced by its plaintext.
+with every encrypted value replaced by its plaintext; with -w json, as {value}.
 
 Example:
   $ rosterctl get /config/web/password --print-value-only |
@@ -51,7 +53,8 @@ have no canary in progress. Earlier releases still need the old key.
 
 Leaves alone {cipher} values, and values whose key is not in the key file. Exits
 with 1 if a value cannot be decrypted or is managed by rosterctl apply; pipe the
-files of such values through config encrypt --renew.
+files of such values through config encrypt --renew. With -w json, prints
+{prefix, keys, failed, releases}.
 
 Example:
   $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
@@ -101,20 +104,23 @@ function requireKeyFile({ secretKeyFile }: SealFlags): string {
 async function run(context: Context, flags: SealFlags): Promise<void> {
   const { newKey, open, renew } = flags;
   const file = requireKeyFile(flags);
+  const isJson = context.globals.format === 'json';
   const modes = Object.entries({ '--new-key': newKey, '--open': open, '--renew': renew })
     .filter(([, value]) => value !== undefined)
     .map(([flag]) => flag);
   if (modes.length > 1) throw new CommandError(`${modes.join(' and ')} cannot be used together`, Exit.BAD_ARGUMENTS);
   if (newKey !== undefined) {
     await addSecretKey(file, newKey);
-    context.print(`Wrote ${file}. Copy it to each host that needs to decrypt secrets.\nNever put it in the store.`);
+    const text = `Wrote ${file}. Copy it to each host that needs to decrypt secrets.\nNever put it in the store.`;
+    context.print(isJson ? JSON.stringify({ file, key: newKey }) : text);
     return;
   }
   const keys = await readSecretKeys(file);
   const encrypts = modes.length === 0;
   const input = await secretFrom(context.io, encrypts ? 'Secret to encrypt: ' : 'Encrypted value: ');
   if (encrypts) {
-    context.print(keys.seal(secretOf(input)));
+    const value = keys.seal(secretOf(input));
+    context.print(isJson ? JSON.stringify({ value }) : value);
     return;
   }
   if (!isSealed(input)) throw new CommandError('the input contains no encrypted values', Exit.ERROR);
@@ -122,7 +128,13 @@ async function run(context: Context, flags: SealFlags): Promise<void> {
   if (open === true && output === input) {
     throw new CommandError(`to decrypt {cipher} values, add a line "cipher PASSWORD" to ${file}`, Exit.ERROR);
   }
-  context.io.stdout.write(output);
+  if (!isJson) {
+    context.io.stdout.write(output);
+    return;
+  }
+  // The line end that `get` or `echo` adds to a single line is not part of the value.
+  const lineEnd = input.length - withoutLineEnd(input).length;
+  context.print(JSON.stringify({ value: output.slice(0, output.length - lineEnd) }));
 }
 
 async function secretFrom(io: Io, question: string): Promise<string> {

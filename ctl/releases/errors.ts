@@ -39,7 +39,7 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
       };
     case 'too-many-changes':
       return {
-        message: `cannot publish ${plural(problem.changes, 'change')}; a release is limited to ${problem.max} changes`,
+        message: `cannot publish ${plural(problem.changes, 'change')}; a release is limited to ${plural(problem.max, 'change')}`,
         hint: 'run rosterctl apply without -m, then publish the result: rosterctl config publish PREFIX -m MESSAGE',
       };
     case 'canary-in-progress':

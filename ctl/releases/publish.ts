@@ -16,11 +16,13 @@ import {
   assertNoCanary,
   commit,
   type Draft,
+  type Publication,
   prepareAbort,
   prepareCanary,
   preparePromotion,
   prepareRelease,
   prepareRetarget,
+  validatePublication,
 } from '../../model/releases/publication.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
@@ -39,6 +41,7 @@ import { askLine } from '../prompt.ts';
 import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
 import { shellKey, shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
+import { warnIfDenied } from '../state/preview.ts';
 import { rethrowForUser } from './errors.ts';
 import {
   type Outcome,
@@ -107,18 +110,22 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     await refuseMisfits(context, prefix, plan.changes.map(toPairChange), isRollback);
     if (!isAbort && plan.conflicts.length === 0 && (now.kind === 'canary' || needsRelease(now, plan)))
       await checkRelease(context, prefix, applyChanges(now, plan.changes), isRollback);
+    const submit = (text: string): Promise<Outcome | undefined> => {
+      if (now.kind === 'canary') return advanceCanary(context, now, source?.record, plan, request);
+      const draft = { changes: plan.changes, message: text, by: getAuthor(context), source };
+      return publishDraft(context, now, draft, { plan, flags, lease });
+    };
     let outcome: Outcome | undefined;
     if (now.kind !== 'canary' && !needsRelease(now, plan))
       outcome = { kind: 'unchanged', release: getStableRelease(now) };
     else if (flags.plan === true) {
+      if (plan.conflicts.length === 0) await warnIfDenied(context, submit(context.globals.message));
       showPlanned(context, prefix, plan, flags);
       return undefined;
     } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
-    else if (now.kind === 'canary') outcome = await advanceCanary(context, now, source?.record, plan, request);
     else {
       message ??= await askMessage(context, place);
-      const draft = { changes: plan.changes, message, by: getAuthor(context), source };
-      outcome = await publishDraft(context, now, draft, { plan, canary: flags.canary, lease });
+      outcome = await submit(message);
     }
     if (outcome === undefined) continue;
     showOutcome(context, prefix, outcome, flags);
@@ -140,25 +147,34 @@ function planRequest(now: Configuration, source: Release | undefined, edits: Edi
   return planEdits(now, edits);
 }
 
+/** With --plan, only validates the publication. Returns false if the configuration has changed. */
+async function send(context: Context, publication: Publication, flags: PublishFlags): Promise<boolean> {
+  const store = openStore(context);
+  if (flags.plan === true) {
+    await validatePublication(store, publication);
+    return true;
+  }
+  const bar = new ProgressBar(context.io.stderr, 'rolling back');
+  const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => plural(keys, 'key'));
+  return commit(store, publication, onProgress).finally(() => bar.end());
+}
+
 /** Publishes a stable release or starts a canary. Returns undefined if the configuration has changed. */
 export async function publishDraft(
   context: Context,
   configuration: Configuration,
   draft: Draft,
-  { plan, canary, lease }: { plan: Plan; canary: string | undefined; lease: bigint },
+  { plan, flags, lease }: { plan: Plan; flags: PublishFlags; lease: bigint },
 ): Promise<Outcome | undefined> {
-  const store = openStore(context);
+  const { canary } = flags;
   const release = getNextRelease(configuration);
   if (canary === undefined) {
-    const bar = new ProgressBar(context.io.stderr, 'rolling back');
-    const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => plural(keys, 'key'));
-    if (!(await commit(store, prepareRelease(configuration, draft), onProgress).finally(() => bar.end())))
-      return undefined;
+    if (!(await send(context, prepareRelease(configuration, draft), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
   }
   assertCanaryAllowed(configuration);
   const { selection, canaries } = await resolveSelector(context, configuration, release, canary);
-  if (!(await commit(store, prepareCanary(configuration, draft, selection, lease)))) return undefined;
+  if (!(await send(context, prepareCanary(configuration, draft, selection, lease), flags))) return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable: configuration.record.release };
 }
 
@@ -170,19 +186,18 @@ async function advanceCanary(
   plan: Plan,
   { flags, lease }: PublishRequest,
 ): Promise<Outcome | undefined> {
-  const store = openStore(context);
   const { release } = state.canary;
   const stable = state.record.release;
   if (record === undefined) {
     const abort = prepareAbort(state, await openReader(context).readRelease(state.prefix, release));
-    return (await commit(store, abort)) ? { kind: 'aborted', release: stable, canary: release } : undefined;
+    return (await send(context, abort, flags)) ? { kind: 'aborted', release: stable, canary: release } : undefined;
   }
   if (flags.canary === undefined) {
-    if (!(await commit(store, preparePromotion(state, record, plan.changes)))) return undefined;
+    if (!(await send(context, preparePromotion(state, record, plan.changes), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
   const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
-  if (!(await commit(store, prepareRetarget(state, record, selection, lease)))) return undefined;
+  if (!(await send(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable };
 }
 

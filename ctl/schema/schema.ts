@@ -4,7 +4,7 @@ import { isDenial } from '../../client/denial.ts';
 import { prefixRange } from '../../client/key.ts';
 import { ClientStore } from '../../client/model-store.ts';
 import { readPages } from '../../client/pages.ts';
-import { type ByteString, bytesEqual, fromByteString } from '../../core/util/bytes.ts';
+import { type ByteString, bytesEqual, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import type { Schema } from '../../lib/formats/schema/schema.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { listSchemaPrefixes } from '../../model/schemas/release-check.ts';
@@ -28,6 +28,7 @@ import { ProgressBar } from '../output/progress-bar.ts';
 import { keyJson } from '../output/text.ts';
 import { shownKey } from '../state/change-text.ts';
 import { DIFFERS, plural } from '../state/plan.ts';
+import { warnIfDenied } from '../state/preview.ts';
 import { Misfits, storedSchema } from './schema-check.ts';
 import { readSchemaFile } from './schema-file.ts';
 
@@ -77,7 +78,7 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
   const stored = await storedSchema(context, prefix);
   if (stored === undefined) throw await noSchema(context, prefix);
   if (!deletes) context.print(Buffer.from(stored).toString().trimEnd());
-  else if (flags.plan === true) planned(context, prefix);
+  else if (flags.plan === true) await planned(context, prefix, undefined);
   else {
     await context.client.deleteRange({ key: formatSchemaKey(prefix) }, context.call);
     report(context, prefix, 'deleted', `Deleted the schema for ${shownKey(prefix)}.`);
@@ -115,7 +116,9 @@ function report(
   context.print(context.globals.format === 'json' ? JSON.stringify({ prefix: toJsonKey(prefix), result }) : text);
 }
 
-function planned(context: Context, prefix: ByteString): void {
+async function planned(context: Context, prefix: ByteString, value: ByteString | undefined): Promise<void> {
+  const store = new ClientStore(context.client, context.call);
+  await warnIfDenied(context, store.validate([{ key: formatSchemaKey(prefix), value }]));
   report(context, prefix, 'planned', 'Plan only: nothing was changed.');
   context.exitCode = DIFFERS;
 }
@@ -137,7 +140,7 @@ async function set(context: Context, prefix: ByteString, file: string, flags: Sc
   const stored = await storedSchema(context, prefix);
   if (stored !== undefined && bytesEqual(stored, text))
     return report(context, prefix, 'unchanged', `${name} already has this schema.`);
-  if (flags.plan === true) return planned(context, prefix);
+  if (flags.plan === true) return planned(context, prefix, toByteString(text));
   await context.client.put(fromByteString(formatSchemaKey(prefix)), text, context.call);
   report(
     context,

@@ -17,6 +17,12 @@ const TRANSACTIONS_AT_ONCE = 4;
 
 type Item = Sized & { change: Change };
 
+export type Steps = AsyncIterable<Written> | Iterable<Written>;
+
+interface Written {
+  changes: readonly Change[];
+}
+
 export class ChangeWriter {
   written = 0;
   transactions = 0;
@@ -80,6 +86,18 @@ export class ChangeWriter {
   /** Must be called at the end: writes everything that is pending. */
   async finish(): Promise<void> {
     await this.#batches.flush();
+  }
+
+  /** Rejects if the store would reject any of the changes. Writes nothing. */
+  async validate(steps: Steps): Promise<void> {
+    const batches = new Batches<Item>(this.#changesMax, TRANSACTIONS_AT_ONCE, async (batch) => {
+      // The store checks both branches, and without conditions this one never runs.
+      const failure = batch.flatMap(({ change }) => [toOperation(change), ...this.#along(change)]);
+      await this.#client.txn({ failure }, this.#call);
+    });
+    for await (const { changes } of steps)
+      await batches.add(changes.map((change) => ({ key: change.key, change, bytes: this.#bytesOf(change) })));
+    await batches.flush();
   }
 
   async #send(batch: readonly Item[]): Promise<void> {

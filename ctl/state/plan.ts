@@ -6,8 +6,9 @@ import { CommandError, type Context } from '../context.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { confirm } from '../prompt.ts';
 import { changeLines, shownKey } from './change-text.ts';
-import { ChangeWriter } from './change-writer.ts';
+import { ChangeWriter, type Steps } from './change-writer.ts';
 import type { Change, Step } from './changes.ts';
+import { warnIfDenied } from './preview.ts';
 
 export interface Plan {
   /** Must return the same steps on each call. */
@@ -62,6 +63,9 @@ export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): 
     context.print('Nothing to change.');
     return;
   }
+  const steps = (): Steps => (totals.kept === undefined ? plan.steps() : [{ changes: totals.kept }]);
+  const writer = new ChangeWriter(context.client, context.call, flags.maxTxnOps);
+  if (flags.plan === true || flags.dryRun === true) await warnIfDenied(context, writer.validate(steps()));
   if (flags.plan === true) {
     context.print('Plan only: nothing was changed.');
     context.exitCode = DIFFERS;
@@ -76,9 +80,7 @@ export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): 
     return;
   }
   await plan.prepare?.();
-  const { kept } = totals;
-  const writer = new ChangeWriter(context.client, context.call, flags.maxTxnOps);
-  await writeChanges(context, kept === undefined ? plan.steps() : [{ changes: kept }], writer, changes);
+  await writeChanges(context, steps(), writer, changes);
 }
 
 const sizeOf = ({ key, before, after }: Change): number =>
@@ -132,12 +134,6 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
   return totals;
 }
 
-type Steps = AsyncIterable<Written> | Iterable<Written>;
-
-interface Written {
-  changes: readonly Change[];
-}
-
 /** Writes `total` changes and reports the result. Throws a CommandError if some were left out. */
 export async function writeChanges(context: Context, steps: Steps, writer: ChangeWriter, total: number): Promise<void> {
   const bar = new ProgressBar(context.io.stderr, 'writing');
@@ -153,7 +149,8 @@ export async function writeChanges(context: Context, steps: Steps, writer: Chang
     throw error;
   }
   bar.end();
-  context.print(`Changed ${plural(writer.written, 'key')} in ${plural(writer.transactions, 'transaction')}.`);
+  if (context.globals.format === 'simple')
+    context.print(`Changed ${plural(writer.written, 'key')} in ${plural(writer.transactions, 'transaction')}.`);
   if (writer.leaseEnded > 0) {
     context.warn(`skipped ${plural(writer.leaseEnded, 'key')} whose lease expired after the plan was computed`);
   }

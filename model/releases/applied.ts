@@ -14,6 +14,9 @@ export const DEFAULT_APPLIED_PREFIX = `${RECORDS_PREFIX}default/`;
 export const appliedStart = (name: string, prefix: ByteText): ByteText =>
   `${RECORDS_PREFIX}${encodeUtf8(name)}/${prefix}/`;
 
+/** Lists the deleted keys that `apply` once wrote. It is outside the range of records that earlier versions read. */
+export const prunedKey = (name: string, prefix: ByteText): ByteText => appliedStart(name, prefix).slice(0, -1);
+
 /** `hash`: SHA-256 of the value. `written`: false if the key had that value before `apply` first saw it. */
 export const appliedText = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
 

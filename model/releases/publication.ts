@@ -3,6 +3,7 @@
  * since it was read; only a large rollback takes several. The `prepare` functions throw a ReleaseError for a transition that is not allowed.
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
+import { OPERATIONS_MAX, splitEvery } from '../nested-writes.ts';
 import { sha256 } from '../sha256.ts';
 import type { Condition, Store, Transaction, Write } from '../store.ts';
 import { recordOwnership } from './applied.ts';
@@ -13,15 +14,17 @@ import { applyChanges, type Change } from './plan.ts';
 import type { Configuration, StoredState } from './reader.ts';
 import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
 import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
-import { encodeReplaced, encodeValues } from './values.ts';
+import { decodeValues, encodeReplaced, encodeValues } from './values.ts';
 
 /** Per configuration. */
 export const RELEASES_KEPT = 50;
 const RELEASE_BYTES_MAX = 512 * 1024;
-/** etcd's default limit on the conditions of a transaction, and on its writes. */
-const OPERATIONS_MAX = 128;
-/** Leaves room for the records. */
-export const KEY_WRITES_MAX = 120;
+/** Per release. Each change can also write an ownership record. */
+export const CHANGES_MAX = 1_000;
+/** Keeps a rollback within the default request limit of 1.5 MiB, with room for the encoding. */
+const ROLLBACK_BYTES_MAX = 1_400 * 1024;
+/** A batch has a condition for each key, and conditions cannot be nested. */
+const BATCH_CHANGES = 60;
 
 export interface Draft {
   readonly changes: readonly Change[];
@@ -42,8 +45,24 @@ export interface Publication extends Transaction {
   readonly batches?: readonly Batch[];
 }
 
+/** The `rosterctl apply` whose ownership records are written with the keys. */
+interface Owner {
+  readonly name: string;
+  readonly owns: (change: Change) => boolean;
+}
+
 interface Batch extends Transaction {
   readonly changes: number;
+}
+
+/** Rejects if the store would reject the publication, or the promotion of its canary. Writes nothing. */
+export async function validatePublication(store: Store, publication: Publication): Promise<void> {
+  const { deferred, batches = [], writes } = publication;
+  for (const each of [deferred ?? [], ...batches.map((batch) => batch.writes), writes]) {
+    // etcd 3.4 checks neither permissions nor its quota inside nested transactions.
+    for (const part of splitEvery(each, OPERATIONS_MAX)) await store.validate(part);
+    if (each.length > OPERATIONS_MAX) await store.validate(each);
+  }
 }
 
 /** Returns false if the configuration has changed since it was read, and throws if keys were written before that. */
@@ -52,9 +71,9 @@ export async function commit(
   publication: Publication,
   onProgress?: (written: number, changes: number) => void,
 ): Promise<boolean> {
-  const { prefix, deferred, batches = [] } = publication;
-  if (deferred !== undefined) await store.validate(deferred);
-  for (const { writes } of batches.length === 0 ? [] : [...batches, publication]) await store.validate(writes);
+  const { prefix, deferred, batches = [], writes } = publication;
+  if (deferred !== undefined || batches.length > 0 || writes.length > OPERATIONS_MAX)
+    await validatePublication(store, publication);
   const changes = batches.reduce((sum, batch) => sum + batch.changes, 0);
   let written = 0;
   for (const transaction of [...batches, { ...publication, changes: 0 }]) {
@@ -74,28 +93,33 @@ export function prepareRelease(configuration: Configuration, draft: Draft): Publ
   const { prefix, canaryRevision } = configuration;
   const release = getNextRelease(configuration);
   const next = { release, previous: getStableRelease(configuration), last: release };
-  const owner = findOwner(draft);
+  const owner = findOwner(prefix, draft);
   const records = [
     ...writeConfiguration(configuration, next),
     put(releaseKey(prefix, release), buildRecord(configuration, draft, {})),
     // Only a damaged canary record can exist here.
     ...(canaryRevision === 0 ? [] : [remove(canaryKey(prefix))]),
   ];
-  if (draft.source !== undefined && draft.changes.length > getChangesMax(owner)) {
-    const batches = splitIntoBatches(configuration, draft.changes, owner);
+  const { changes, source } = draft;
+  const writes = [...writeChanges(prefix, changes, owner), ...records];
+  if (source !== undefined && (changes.length > CHANGES_MAX || countBytes(writes) > ROLLBACK_BYTES_MAX)) {
+    const batches = splitIntoBatches(configuration, changes, owner);
     return { prefix, release, batches, writes: records, conditions: requireSameRecords(configuration) };
   }
-  const writes = [...writeChanges(prefix, draft.changes, owner), ...records];
-  return { prefix, release, writes, conditions: requireUnchanged(configuration, draft.changes) };
+  assertChangeCount(prefix, changes);
+  return { prefix, release, writes, conditions: requireCurrent(configuration, changes) };
 }
 
+const countBytes = (writes: readonly Write[]): number =>
+  writes.reduce((sum, { key, value = '' }) => sum + key.length + value.length, 0);
+
 /** A repeated rollback resumes by itself: the keys that were written no longer differ from its target. */
-function splitIntoBatches(state: StoredState, changes: readonly Change[], owner: string | undefined): Batch[] {
-  const size = getChangesMax(owner);
-  return Array.from({ length: Math.ceil(changes.length / size) }, (_, index) => {
-    const part = changes.slice(index * size, (index + 1) * size);
-    const conditions =
-      index === 0 ? requireUnchanged(state, part) : [...requireSameRecords(state), ...part.map(requireKey)];
+function splitIntoBatches(state: StoredState, changes: readonly Change[], owner: Owner | undefined): Batch[] {
+  return splitEvery(changes, BATCH_CHANGES).map((part, index) => {
+    const conditions = [
+      ...(index === 0 ? requireUnchanged(state) : requireSameRecords(state)),
+      ...part.map(requireKey),
+    ];
     return { conditions, writes: writeChanges(state.prefix, part, owner), changes: part.length };
   });
 }
@@ -110,23 +134,25 @@ export function prepareCanary(
   assertCanaryAllowed(configuration);
   const { prefix } = configuration;
   const { release } = canary;
-  const applied = findOwner(draft);
-  const deferred = writeChanges(prefix, draft.changes, applied);
-  const ownership = applied === undefined ? {} : { applied, hashes: hashChanges(prefix, draft.changes) };
+  assertChangeCount(prefix, draft.changes);
+  const owner = findOwner(prefix, draft);
+  const ownership = owner && { applied: owner.name, hashes: hashChanges(prefix, draft.changes.filter(owner.owns)) };
   const replaces = encodeReplaced(
     draft.changes.map(({ key, before }) => [key, before?.value]),
     prefix,
   );
+  const record = buildRecord(configuration, draft, { ...ownership, canary: size, replaces });
+  const promoted = put(releaseKey(prefix, release), endCanary(record, 'everyone'));
   return {
     prefix,
     release,
-    deferred,
+    deferred: [...writeChanges(prefix, draft.changes, owner), promoted],
     writes: [
       ...writeConfiguration(configuration, { ...configuration.record, last: release }),
-      put(releaseKey(prefix, release), buildRecord(configuration, draft, { ...ownership, canary: size, replaces })),
+      put(releaseKey(prefix, release), record),
       { ...put(canaryKey(prefix), canary), lease },
     ],
-    conditions: requireUnchanged(configuration, draft.changes),
+    conditions: requireCurrent(configuration, draft.changes),
   };
 }
 
@@ -146,7 +172,7 @@ export function prepareRetarget(
       put(releaseKey(prefix, release), { ...record, canary: size }),
       { ...put(canaryKey(prefix), canary), lease },
     ],
-    conditions: requireUnchanged(state, []),
+    conditions: requireUnchanged(state),
   };
 }
 
@@ -163,8 +189,9 @@ export function preparePromotion(
     put(releaseKey(prefix, release), endCanary(record, 'everyone')),
     remove(canaryKey(prefix)),
   ];
-  const writes = [...writeChanges(prefix, changes, record.applied), ...records];
-  return { prefix, release, writes, conditions: requireUnchanged(state, changes) };
+  assertChangeCount(prefix, changes);
+  const writes = [...writeChanges(prefix, changes, findCanaryOwner(prefix, record)), ...records];
+  return { prefix, release, writes, conditions: requireUnchanged(state) };
 }
 
 function endCanary(record: ReleaseRecord, ended: 'everyone' | 'back'): ReleaseRecord {
@@ -193,8 +220,16 @@ export function assertCanaryAllowed(state: ReleaseState): asserts state is Stabl
 }
 
 /** An aborted canary never reached the keys, so its values still belong to the `apply` that started it. */
-function findOwner({ applied, source }: Draft): string | undefined {
-  return applied ?? (source?.record.ended === 'back' ? source.record.applied : undefined);
+function findOwner(prefix: ByteText, { applied, source }: Draft): Owner | undefined {
+  if (applied !== undefined) return { name: applied, owns: () => true };
+  return source?.record.ended === 'back' ? findCanaryOwner(prefix, source.record) : undefined;
+}
+
+/** Publishing a canary's values can also reset keys that `apply` never wrote. */
+function findCanaryOwner(prefix: ByteText, record: ReleaseRecord): Owner | undefined {
+  if (record.applied === undefined) return undefined;
+  const written = decodeValues({ ...record, values: record.hashes ?? {} }, prefix);
+  return { name: record.applied, owns: ({ key, value }) => value === undefined || written.has(key) };
 }
 
 function hashChanges(prefix: ByteText, changes: readonly Change[]): ReleaseRecord['values'] {
@@ -226,14 +261,12 @@ function buildRecord(
   return record;
 }
 
-const getChangesMax = (owner: string | undefined): number =>
-  owner === undefined ? KEY_WRITES_MAX : KEY_WRITES_MAX / 2;
-
-function writeChanges(prefix: ByteText, changes: readonly Change[], owner: string | undefined): Write[] {
-  assertChangeCount(prefix, changes, getChangesMax(owner));
-  return changes.flatMap(({ key, before, value, lease }) => {
-    const write: Write = { key, value, lease: lease ?? (before === undefined ? 0n : 'keep') };
-    return owner === undefined ? [write] : [write, recordOwnership(owner, prefix, write)];
+function writeChanges(prefix: ByteText, changes: readonly Change[], owner: Owner | undefined): Write[] {
+  return changes.flatMap((change) => {
+    const { key, before, value, lease } = change;
+    const keepsLease = before !== undefined && (lease === undefined || lease === before.leaseId);
+    const write: Write = { key, value, lease: keepsLease ? 'keep' : (lease ?? 0n) };
+    return owner?.owns(change) ? [write, recordOwnership(owner.name, prefix, write)] : [write];
   });
 }
 
@@ -257,7 +290,16 @@ function requireSameRecords({ prefix, recordRevision, canaryRevision }: StoredSt
   ];
 }
 
-function requireUnchanged(state: StoredState, changes: readonly Change[]): Condition[] {
+/** Changes can be planned before the configuration is read. One outdated change is enough to fail the transaction. */
+function requireCurrent(configuration: Configuration, changes: readonly Change[]): Condition[] {
+  const outdated = changes.find(
+    ({ key, before }) => before?.modRevision !== configuration.entries.get(key)?.modRevision,
+  );
+  return [...requireUnchanged(configuration), ...(outdated === undefined ? [] : [requireKey(outdated)])];
+}
+
+/** The condition on the prefix does not detect deletions, but a write that keeps the lease of a deleted key fails. */
+function requireUnchanged(state: StoredState): Condition[] {
   const { prefix, ancestors = [] } = state;
   const conditions: Condition[] = [
     ...requireSameRecords(state),
@@ -270,13 +312,12 @@ function requireUnchanged(state: StoredState, changes: readonly Change[]): Condi
       ...ancestors.map((ancestor) => requireRevision(configurationKey(ancestor), 0)),
     );
   }
-  assertChangeCount(prefix, changes, OPERATIONS_MAX - conditions.length);
-  // The condition on the prefix does not detect deletions.
-  return [...conditions, ...changes.map(requireKey)];
+  return conditions;
 }
 
-function assertChangeCount(prefix: ByteText, { length }: readonly Change[], max: number): void {
-  if (length > max) throw new ReleaseError(prefix, { kind: 'too-many-changes', changes: length, max });
+function assertChangeCount(prefix: ByteText, { length }: readonly Change[]): void {
+  if (length > CHANGES_MAX)
+    throw new ReleaseError(prefix, { kind: 'too-many-changes', changes: length, max: CHANGES_MAX });
 }
 
 const requireRevision = (key: ByteText, modRevision: number): Condition => ({ key, operator: 'equals', modRevision });

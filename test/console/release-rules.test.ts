@@ -145,13 +145,14 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     await confirm('Cancel');
   });
 
-  it('rolls back over 120 keys despite a newer schema, and resumes after an interruption', async () => {
+  it('rolls back over 1,000 keys despite a newer schema, and resumes after an interruption', async () => {
     await put(SCHEMA, { required: ['zone'] });
     const success = (from: number) =>
-      Array.from({ length: 65 }, (_, i) => ({
+      Array.from({ length: 100 }, (_, i) => ({
         request_put: { key: `${PREFIX}k${from + i}`, value: Buffer.from('1') },
       }));
-    for (const from of [100, 200]) await member.ok('/etcdserverpb.KV/Txn', { success: success(from) }, { token });
+    for (let from = 0; from < 1_000; from += 100)
+      await member.ok('/etcdserverpb.KV/Txn', { success: success(from) }, { token });
     await click('Roll back to release 1…');
     await dialog()
       .getByText(/^Warning: .* missing required property "zone"/)
@@ -161,17 +162,23 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     let commits = 0;
     await page.route('**/kv/txn', async (route) => {
       if ('compare' in route.request().postDataJSON() && ++commits === 2) {
-        await dialog().getByText('Rolling back: 120 of 134 keys.').waitFor();
+        await dialog()
+          .getByText(/^Rolling back: 60 of 1,?004 keys/)
+          .waitFor();
         await put(`${PREFIX}port`, '82');
       }
       await route.continue();
     });
     await confirm('Roll back');
-    await dialog().getByText('The configuration changed after 120 of 134 keys were rolled back.').waitFor();
+    await dialog()
+      .getByText(/The configuration changed after 60 of 1,?004 keys were rolled back/)
+      .waitFor();
     expect(await dialog().getByRole('checkbox').isChecked()).toBe(false);
     await dialog().getByRole('checkbox').check();
     await confirm('Roll back');
     await title(/^Release 4 is stable/);
+    // The remaining keys fit into one transaction.
+    expect(commits).toBe(3);
     expect(await ctl('get', PREFIX, '--prefix')).toBe(`${PREFIX}pool\n10\n${PREFIX}port\n80\n`);
   });
 });

@@ -34,6 +34,16 @@ describe('rosterctl config encrypt and config decrypt', () => {
     expect(await config('decrypt', `password=${stdout}`)).toEqual({ code: 0, stdout: 'password=p4ss\n', stderr: '' });
   });
 
+  it('print JSON', async () => {
+    const { config, file } = await withKeyFile();
+    const json = async (line: string, stdin = '') => JSON.parse((await config(`${line} -w json`, stdin)).stdout);
+    expect(await json('encrypt --new-key k2')).toEqual({ file, key: 'k2' });
+    for (const secret of ['p"4ss', 'two\nlines\n']) {
+      const { value } = await json('encrypt', secret);
+      expect(await json('decrypt', `${value}\n`)).toEqual({ value: secret });
+    }
+  });
+
   it('re-encrypt values with the newest key', async () => {
     const { config } = await withKeyFile();
     const old = (await config('encrypt', 'p4ss')).stdout;

@@ -214,12 +214,13 @@ describe.each(stores)('config publish on %s', (_name, start) => {
   });
 
   it('refuses more changes or values than one transaction can have', async () => {
-    const options = Array.from({ length: 121 }, (_, i) => `n${i}=1`);
-    expect(await publish('/config/web/', ...options, '-m', 'x')).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('121 changes; a release is limited to 120 changes'),
-    });
-    expect((await publish('/config/web/', ...options.slice(1), '-m', 'x')).code).toBe(0);
+    const options = Array.from({ length: 1_001 }, (_, i) => `n${i}=1`);
+    for (const flags of [[], ['--plan']]) {
+      expect(await publish('/config/web/', ...options, '-m', 'x', ...flags)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('1,001 changes; a release is limited to 1,000 changes'),
+      });
+    }
     for (const name of ['a', 'b']) await client.put(`/config/web/${name}`, 'x'.repeat(300_000));
     expect(await publish('/config/web/', '-m', 'x')).toMatchObject({
       code: 1,

@@ -57,8 +57,22 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
     expect(await reencrypt('/b/web/db/')).toMatchObject({ code: 1, stderr: expect.stringContaining('canary in') });
     config.close();
     await run('config', 'abort', '/b/web/');
-    expect((await reencrypt('/b/')).stdout).toContain('Published release 4 of /b/web/.\nRe-encrypted 130 values');
+    expect((await reencrypt('/b/')).stdout).toContain('Published release 3 of /b/web/.\nRe-encrypted 130 values');
     expect(await read('/b/web/db/99')).toContain('sealed(k2.');
+  });
+
+  it('prints JSON, and rejects in a plan a release that is too large', async () => {
+    await run('config', 'publish', '/json/', `password=${old}`, '-m', 'First');
+    const result = { prefix: '/json/', keys: ['/json/password'], failed: [], releases: [] };
+    expect(JSON.parse((await reencrypt('/json/', '--plan', '-w', 'json')).stdout)).toEqual(result);
+    await run('put', '/json/large', 'x'.repeat(600_000));
+    expect(await reencrypt('/json/', '--plan')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('limited to'),
+    });
+    await run('del', '/json/large');
+    const releases = [{ prefix: '/json/', release: 2 }];
+    expect(JSON.parse((await reencrypt('/json/', '-w', 'json')).stdout)).toEqual({ ...result, releases });
   });
 
   it('fails for values that are managed by apply or undecryptable, after re-encrypting the others', async () => {

@@ -1,8 +1,7 @@
-/** Random commands, writes and crashes against a reference. Real applications and a renderer must run what it predicts. */
+/** Random commands, writes and restarts against a reference. Real applications and a renderer must run what it predicts. */
 import fc from 'fast-check';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { Client, connect, type RosterClient } from '../../client/index.ts';
-import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { connect, type RosterClient } from '../../client/index.ts';
 import { Site } from '../fleet/site.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { runs } from '../support/tier.ts';
@@ -96,7 +95,7 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('restart'), instance }),
   {
     weight: 3,
-    arbitrary: fc.record({ kind: fc.constant('rollback'), to: fc.nat(4), force: fc.boolean(), crashes: fc.boolean() }),
+    arbitrary: fc.record({ kind: fc.constant('rollback'), to: fc.nat(4), force: fc.boolean() }),
   },
 );
 
@@ -112,18 +111,6 @@ afterAll(async () => {
   client.close();
   await store.stop();
 });
-
-/** The command loses the store after its first batch of keys. */
-async function crashMidway(run: () => Promise<{ code: number }>): Promise<number> {
-  const { txn } = Client.prototype;
-  const crashed = new Set<Client>();
-  const spy = vi.spyOn(Client.prototype, 'txn').mockImplementation(function (this: Client, request, options) {
-    if (crashed.has(this)) return Promise.reject(otherError(GrpcStatus.UNAVAILABLE, 'crashed'));
-    if ((request.success?.length ?? 0) > 100) crashed.add(this);
-    return txn.call(this, request, options);
-  });
-  return (await run().finally(() => spy.mockRestore())).code;
-}
 
 it('every instance runs what the reference predicts, and a command that exits with 0 did what it said', async () => {
   await fc.assert(
@@ -196,13 +183,8 @@ it('every instance runs what the reference predicts, and a command that exits wi
             running[index] = await start(each.instance);
           } else if (each.kind === 'rollback') {
             const to = each.to || reference.previous;
-            const run = () =>
-              config('rollback', ...(each.to ? ['--to', `${to}`] : []), ...(each.force ? ['--force'] : []));
-            const isLarge =
-              reference.canRollBack(to, each.force) &&
-              differing(reference.keys, reference.releases.get(to)!).length > 120;
-            if (isLarge && each.crashes) expect(await crashMidway(run)).not.toBe(0);
-            await expectExit(run(), reference.rollBack(to, each.force));
+            const flags = [...(each.to ? ['--to', `${to}`] : []), ...(each.force ? ['--force'] : [])];
+            await expectExit(config('rollback', ...flags), reference.rollBack(to, each.force));
           } else if (each.kind === 'compact')
             await site.ctl(`compaction ${(await client.etcd.put('/other', '')).header!.revision}`);
           else await expectExit(config(each.kind), reference[each.kind]());
