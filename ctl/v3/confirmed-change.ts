@@ -10,8 +10,10 @@ export async function change<Req extends object, Res extends { header?: Response
   method: Callable<Req, Res>,
   request: Partial<Req>,
   said: string,
+  verify?: () => Promise<void>,
 ): Promise<void> {
   const message = await context.client.call(method, request, context.call);
+  await verify?.();
   const simple = () => context.print(said);
   printAnswer(context, { type: method.response, message, simple, fields: () => headerLines(message.header) });
 }

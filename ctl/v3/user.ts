@@ -202,7 +202,28 @@ async function changePassword(context: Context, args: readonly string[], interac
   expectArguments(args, 1, 'user passwd command requires user name as its argument');
   const name = args[0]!;
   const password = await passwordFor(context, name, interactive);
-  await change(context, rpcs.userChangePassword, { name, password }, 'Password updated');
+  const verify = () => verifyPassword(context, name, password);
+  await change(context, rpcs.userChangePassword, { name, password }, 'Password updated', verify);
+}
+
+/** Like etcd, the cluster accepts and ignores a password for a user that was added without one. Only a login shows it. */
+async function verifyPassword(context: Context, name: string, password: string): Promise<void> {
+  // The command's own login may have ended with the change.
+  const client = context.clientOf({ credentials: {} });
+  try {
+    await client.call(rpcs.authenticate, { name, password }, context.call);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    if (error.code !== 'AuthFailed' && !error.message.includes('no password user')) {
+      context.warn(`Warning: cannot test the password, which a --no-password user ignores: ${error.message}`);
+      return;
+    }
+    const failure = new CommandError(`the password of user ${JSON.stringify(name)} has no effect`);
+    failure.hint = 'a user that was added with --no-password cannot get one; delete the user and add it again';
+    throw failure;
+  } finally {
+    client.close();
+  }
 }
 
 async function grantRole(context: Context, args: readonly string[]): Promise<void> {

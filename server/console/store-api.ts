@@ -4,7 +4,7 @@
  */
 
 import type { Hono } from 'hono';
-import { errorFromText, type GrpcStatus, type RosterError } from '../../core/errors.ts';
+import { errorFromText, GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../core/wire/history.ts';
 import { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
@@ -58,9 +58,11 @@ const HEADERS = ['accept', 'content-type', 'if-match', 'if-none-match', 'grpc-ti
 
 export class StoreApi {
   readonly #app: Hono;
+  readonly #context: RpcContext;
 
   constructor(options: StoreApiOptions, logins: Logins) {
     const { context, maxRequestBytes, cluster, onBug } = options;
+    this.#context = context;
     const methods = logins.bind(options.methods);
     const own = new OwnRpcs(methods);
     this.#app = createApp({
@@ -86,6 +88,18 @@ export class StoreApi {
     token: string | undefined,
     connection: Connection,
   ): Promise<Response> {
+    if (!rpcs.userChangePassword.http.includes(target)) return this.#send(request, target, token, connection);
+    const copy = request.clone();
+    const response = await this.#send(request, target, token, connection);
+    if (!response.ok) return response;
+    // Like etcd, the RPC accepts and ignores a password for a user that was added without one.
+    const { name } = (await copy.json()) as Body;
+    if (this.#context.machine.auth.user(String(name))?.options?.no_password !== true) return response;
+    const message = 'this user was added with --no-password and cannot get one; delete the user and add it again';
+    return Response.json({ error: message, code: GrpcStatus.FAILED_PRECONDITION, message }, { status: 400 });
+  }
+
+  async #send(request: Request, target: string, token: string | undefined, connection: Connection): Promise<Response> {
     const headers = new Headers();
     for (const name of HEADERS) {
       const value = request.headers.get(name);
