@@ -115,10 +115,12 @@ export class TemplateRun {
   captureServices(): ServiceLists | undefined {
     if (this.#last === undefined) return undefined;
     if (this.hasSecretReads) return new Map();
+    const { used, respelled } = this.#last.services;
     return this.#settings.appliedServices?.capture(
       this.#resource,
       this.#last.reads,
-      this.usedServices,
+      // An empty service in the report counts as missing.
+      new Set([...used].filter((name) => !respelled.has(name))),
       this.#last.services,
     );
   }

@@ -2,7 +2,7 @@
 import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
-import type { MirrorClient } from '../../client/mirror/mirror.ts';
+import { type MirrorClient, readConfirmed } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
@@ -16,11 +16,15 @@ import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 import { Activity } from '../keys/activity.ts';
 import { ChangePacer } from './change-pacer.ts';
+import { findNameVariants, isVariant } from './name-variants.ts';
 import { type FeedParts, formatDirectory, ServiceFeed } from './service-feed.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
 
 /** Limit on the services that have watches of their own. */
 export const FOLLOWED_SERVICES_MAX = 10_000;
+
+/** The pause between searches for other spellings of the services that have no instances. */
+const VARIANTS_INTERVAL_MS = 5_000;
 
 export interface ServiceOrigin {
   readonly client: MirrorClient;
@@ -55,6 +59,10 @@ export class ServiceCatalog {
   readonly #summaries = new Map<string, string>();
   /** The records that a restore or rebuild has lost. */
   readonly #lost = new WeakSet<InstanceRecord>();
+  /** By requested name: the other spellings that the store has had. They stay, because their instances can be held. */
+  readonly #variants = new Map<string, ReadonlySet<string>>();
+  readonly #stop = new AbortController();
+  #variantsTimer: NodeJS.Timeout | undefined;
   #loading: Promise<unknown> | undefined;
   #failure: RosterError | undefined;
   #givesUp = false;
@@ -195,6 +203,13 @@ export class ServiceCatalog {
     return this.#reader.state.lists().map(({ name }) => name);
   }
 
+  /** The services whose names differ from `name` only in letter case. */
+  variantsOf(name: string): string[] {
+    return [
+      ...new Set([...(this.#variants.get(name) ?? []), ...this.names().filter((other) => isVariant(name, other))]),
+    ];
+  }
+
   /** Forgets the services that no template has read. */
   retain(used: ReadonlySet<string>): void {
     if (!this.#isLoaded || this.#requested.size > 0) return;
@@ -205,6 +220,7 @@ export class ServiceCatalog {
       if (used.has(name)) continue;
       this.#feeds.delete(name);
       this.#ready.delete(feed);
+      this.#variants.delete(name);
       const closing = feed.close().finally(() => this.#closing.delete(closing));
       this.#closing.add(closing);
     }
@@ -218,6 +234,8 @@ export class ServiceCatalog {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#stop.abort();
+    clearTimeout(this.#variantsTimer);
     this.#pacer.close();
     this.#untagged.close();
     this.#tracker.close();
@@ -270,10 +288,48 @@ export class ServiceCatalog {
     if (this.#verifying.has(feed)) return;
     this.#verifying.add(feed);
     await this.#reader.verified(this.#reader.state.lists(feed.name));
+    await this.#loadVariants(feed);
     this.#verifying.delete(feed);
     this.#ready.set(feed, `${feed.access.address} ${feed.access.json}`);
     for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
     this.#activity.tell();
+  }
+
+  /** The first render must not show a service as empty while its other spellings are unknown. */
+  async #loadVariants(feed: ServiceFeed): Promise<void> {
+    if (!this.#needsVariants(feed.name)) return;
+    const { tracker, onError } = this.#parts;
+    const source = {};
+    await readConfirmed({ signal: this.#stop.signal, tracker, source, onError }, () => this.#findVariants(feed.name));
+    tracker.forget(source);
+  }
+
+  #needsVariants(name: string): boolean {
+    return name !== ALL_SERVICES && this.#feeds.has(name) && this.select(name).length === 0;
+  }
+
+  /** Returns whether there is a new one. */
+  async #findVariants(name: string): Promise<boolean> {
+    const found = await findNameVariants(this.#parts.client, name, this.#stop.signal);
+    const known = this.#variants.get(name) ?? new Set();
+    if (!this.#feeds.has(name) || found.every((other) => known.has(other))) return false;
+    this.#variants.set(name, new Set([...known, ...found]));
+    return true;
+  }
+
+  /** Called when a template has found no instances under a name. Searches until there are some. */
+  watchVariants(): void {
+    if (this.#isClosed || this.#givesUp) return;
+    this.#variantsTimer ??= setTimeout(async () => {
+      const isEmpty = (name: string): boolean =>
+        this.#needsVariants(name) && this.variantsOf(name).every((other) => this.select(other).length === 0);
+      for (const name of [...this.#feeds.keys()].filter(isEmpty)) {
+        // The feeds report an unreachable store, and the next search repeats this one.
+        if (await this.#findVariants(name).catch(() => false)) this.#pacer.add([name], true);
+      }
+      this.#variantsTimer = undefined;
+      if ([...this.#feeds.keys()].some(isEmpty)) this.watchVariants();
+    }, VARIANTS_INTERVAL_MS);
   }
 
   #publish({ lists, changes }: Settled): void {

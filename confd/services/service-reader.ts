@@ -21,6 +21,8 @@ export class ServiceReader implements ServiceSource {
   readonly unusable = new Map<string, Set<string>>();
   /** By service: the IDs of the held instances that the render has received. Its filters can exclude others. */
   readonly held = new Map<string, Set<string>>();
+  /** The names in {@link used} whose instances were found under another spelling. */
+  readonly respelled = new Set<string>();
   readonly #listed = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
@@ -40,18 +42,42 @@ export class ServiceReader implements ServiceSource {
     return this.#isIncomplete;
   }
 
-  instances({ name, tags, attrs, states }: ServiceQuery): ServiceInstance[] {
+  /** Like Consul, ignores the letter case of a name or tag, but only if nothing matches exactly. */
+  instances(query: ServiceQuery): ServiceInstance[] {
+    const { name } = query;
     if (name.includes('/')) throw new GoCallError('a service name cannot contain "/"');
     const catalog = name === '' ? undefined : this.#open(name);
     if (catalog === undefined) return [];
+    const hasInstances = (each: string): boolean => catalog.select(each).length > 0;
+    if (hasInstances(name)) return this.#select(catalog, query);
+    // While all services are watched, a new spelling arrives with them.
+    this.#keys.dependOn(dependencyOf(ALL_SERVICES));
+    const variants = catalog.variantsOf(name).filter((other) => this.#open(other) !== undefined);
+    const found = variants.filter(hasInstances);
+    if (found.length === 0) {
+      catalog.watchVariants();
+      return this.#select(catalog, query);
+    }
+    for (const each of [name, ...variants]) if (!found.includes(each)) this.respelled.add(each);
+    return found
+      .flatMap((other) => this.#select(catalog, { ...query, name: other }))
+      .sort((a, b) => compareText(a.id, b.id));
+  }
+
+  #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery): ServiceInstance[] {
     if (tags.length + attrs.length > 0) {
       catalog.expectDetails(name, 'cannot filter the instances');
       catalog.noteFilter(name);
     }
+    const tagTests = tags.map((tag) => {
+      const hasTag = (instance: Instance): boolean => instance.tags.includes(tag);
+      if (catalog.select(name, hasTag).some(hasTag)) return hasTag;
+      return (instance: Instance) => instance.tags.some((other) => other.toLowerCase() === tag.toLowerCase());
+    });
     const matches = (instance: Instance): boolean =>
       // It has no address yet, so even a template that fails open cannot use it.
       !instance.consul?.isUnresolved &&
-      tags.every((tag) => instance.tags.includes(tag)) &&
+      tagTests.every((test) => test(instance)) &&
       attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
     const selected = catalog
       .select(name, matches)
