@@ -17,6 +17,8 @@ import {
   clearPending,
   createFolder,
   dropStage,
+  type FileAttributes,
+  hasAttributes,
   inspectTarget,
   markPending,
   realTarget,
@@ -87,6 +89,8 @@ export class TargetFile {
   /** The file behind the links. */
   #dest: string;
   #cleaned = false;
+  /** The mode and owner that the target kept when it was given others. Writing it again would not help. */
+  #stuck: FileAttributes | undefined;
   /** Whether the last staged version found a file that the service may have loaded fully, partly or not at all. */
   #followsUnproven = false;
 
@@ -112,7 +116,7 @@ export class TargetFile {
       await this.#settings.staleStages.remove(place.dest, Date.now());
       this.#cleaned = true;
     }
-    const [current, hadPrevious] = await Promise.all([inspectTarget(place, content), hasPrevious(place.dest)]);
+    const [current, hadPrevious] = await Promise.all([this.#inspect(place, content), hasPrevious(place.dest)]);
     const shown = { before: this.#shownContent(current, wanted), after: sealed ?? content };
     this.#history.compared({ ...current, content: shown.before });
     const keepsPrevious = this.#duties.restores || (isRisky && this.#duties.reloads);
@@ -150,7 +154,8 @@ export class TargetFile {
   }
 
   /** Replaces the target. If that fails, {@link drop} must follow. */
-  async write({ content, place: { dest }, current, path, keepsPrevious }: StagedFile): Promise<void> {
+  async write({ content, place, current, path, keepsPrevious }: StagedFile): Promise<void> {
+    const { dest } = place;
     if (current.inSync || this.#settings.noop) return;
     const { reloads } = this.#duties;
     // A backup must not stay readable when the mode of its target is tightened.
@@ -160,8 +165,9 @@ export class TargetFile {
     if (reloads) await markPending(dest);
     if (keepsPrevious || reloads) await syncFolder(dirname(dest));
     if (path === undefined || content === undefined) await removeTarget(dest);
-    else await swapTarget(path, dest, content);
+    else await swapTarget(path, place, content);
     this.#history.written();
+    if (content !== undefined) await this.#verifyAttributes(place);
   }
 
   /** Called when the written version has passed all checks. Returns whether the service has to load it. */
@@ -215,6 +221,27 @@ export class TargetFile {
   async versions(): Promise<{ before: string | undefined; after: string | undefined }> {
     const [before, after] = await Promise.all([readPrevious(this.#dest), readFile(this.#dest)]);
     return { before: this.#followsUnproven ? undefined : before?.toString('latin1'), after: after.toString('latin1') };
+  }
+
+  async #inspect(place: TargetPlace, content: Buffer | undefined): Promise<TargetState> {
+    const state = await inspectTarget(place, content);
+    if (this.#stuck === undefined || !hasAttributes(state, this.#stuck)) return state;
+    return { ...state, inSync: content !== undefined && state.content?.equals(content) === true };
+  }
+
+  /** Another user's mounted file, or one on a file system without permissions, keeps its mode and owner. Never rejects. */
+  async #verifyAttributes(place: TargetPlace): Promise<void> {
+    if ((place.mode ?? place.uid ?? place.gid) === undefined) return;
+    const state = await inspectTarget(place, undefined).catch(() => undefined);
+    if (state?.mode === undefined) return;
+    const { mode, uid, gid } = state;
+    const isKnown = this.#stuck !== undefined && hasAttributes(state, this.#stuck);
+    this.#stuck = hasAttributes(state, place) ? undefined : { mode, uid, gid };
+    if (this.#stuck === undefined || isKnown) return;
+    this.#settings.log.warn(
+      { dest: place.dest, mode: mode.toString(8).padStart(4, '0'), uid, gid },
+      'cannot change the mode or owner of the file; if it is mounted, change them on the host or mount its directory',
+    );
   }
 
   /** A renderer without the key file masks, too: another one may have opened the same values into this file. */

@@ -34,6 +34,11 @@ export interface TargetState {
   reloadPending: boolean;
 }
 
+export type FileAttributes = Pick<TargetState, 'mode' | 'uid' | 'gid'>;
+
+export const hasAttributes = (file: FileAttributes, wanted: FileAttributes): boolean =>
+  (['mode', 'uid', 'gid'] as const).every((name) => wanted[name] === undefined || wanted[name] === file[name]);
+
 /** Limit on the links followed from one target. */
 const LINKS_MAX = 40;
 
@@ -113,13 +118,8 @@ async function readTarget(
     if (!stat.isFile()) throw new Error(`${resource.dest} is not a regular file`);
     const content = await calls.read(fd, stat);
     const mode = stat.mode & 0o7777;
-    const inSync =
-      wanted !== undefined &&
-      content.equals(wanted) &&
-      (resource.mode === undefined || resource.mode === mode) &&
-      (resource.uid === undefined || resource.uid === stat.uid) &&
-      (resource.gid === undefined || resource.gid === stat.gid);
     const { uid, gid, mtimeMs: modifiedMs } = stat;
+    const inSync = wanted !== undefined && content.equals(wanted) && hasAttributes({ mode, uid, gid }, resource);
     return { inSync, content, mode, uid, gid, modifiedMs };
   } finally {
     await calls.close(fd);
@@ -181,9 +181,12 @@ async function syncFolderNow(folder: string): Promise<void> {
  * Overwrites a target that cannot be replaced by a rename, such as a file that is bind-mounted into a container. This
  * is not atomic, so the content is read back to verify it.
  */
-async function overwrite(dest: string, content: Buffer): Promise<void> {
+async function overwrite({ dest, mode, uid, gid }: TargetPlace, content: Buffer): Promise<void> {
   const file = await open(dest, fsConstants.O_RDWR | O_NOFOLLOW);
   try {
+    // The content matters more, so a failure is left to the caller, which compares the result.
+    if (uid !== undefined || gid !== undefined) await file.chown(uid ?? -1, gid ?? -1).catch(() => {});
+    if (mode !== undefined) await file.chmod(mode).catch(() => {});
     await file.write(content, 0, content.length, 0);
     await file.truncate(content.length);
     await file.sync();
@@ -195,13 +198,23 @@ async function overwrite(dest: string, content: Buffer): Promise<void> {
   }
 }
 
-/** Replaces the target with the stage file, durably. The stage file no longer exists afterwards. */
-export async function swapTarget(staged: string, dest: string, content: Buffer, move = rename): Promise<void> {
+/**
+ * Replaces the target with the stage file, durably. The stage file no longer exists afterwards. A mounted file
+ * keeps its mode and owner unless `target` specifies them.
+ */
+export async function swapTarget(
+  staged: string,
+  target: string | TargetPlace,
+  content: Buffer,
+  move = rename,
+): Promise<void> {
+  const place = typeof target === 'string' ? { dest: target, mode: undefined, uid: undefined, gid: undefined } : target;
+  const { dest } = place;
   try {
     await move(staged, dest);
   } catch (error) {
     if (codeOf(error) !== 'EBUSY') throw error;
-    await overwrite(dest, content);
+    await overwrite(place, content);
     await unlink(staged);
   }
   await syncFolder(dirname(dest));
