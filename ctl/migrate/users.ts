@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { toBase64 } from '../../core/util/bytes.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
 import type { Permission, User } from '../../core/wire/messages.ts';
 import type { SnapshotAuth } from '../../server/storage/snapshot/auth.ts';
 import { count, type Migration, Progress } from './migration.ts';
@@ -59,7 +60,9 @@ export async function copyUsers(migration: Migration, auth: SnapshotAuth): Promi
   context.print(`Copied ${count(auth.users.length, 'user')} and ${count(auth.roles.length, 'role')}.`);
   if (without.length > 0) {
     context.warn(`${to.name} cannot import password hashes (requires etcd 3.5 or later).`);
-    context.warn(`hint: set new passwords on the target (rosterctl user passwd NAME) for ${without.join(', ')}`);
+    context.warn(
+      `hint: set new passwords on the target (rosterctl user passwd NAME) for ${without.map(shellWord).join(', ')}`,
+    );
   }
   const others = present.users.filter((name) => !auth.users.some((user) => user.name === name));
   if (others.length > 0)

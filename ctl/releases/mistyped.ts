@@ -1,6 +1,7 @@
 /** Notices names of configurations that have no keys, but nearly are those of others. */
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { shellWord } from '../../core/util/shell-words.ts';
 import { textToByteString } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { folderOf } from '../keys/children.ts';
@@ -8,7 +9,7 @@ import { shownKey } from '../state/change-text.ts';
 
 interface Guess {
   readonly prefix: ByteString;
-  readonly text: string;
+  readonly args: readonly string[];
 }
 
 /** Throws a CommandError if `text` was probably meant to name another configuration, or a release of one. */
@@ -28,7 +29,7 @@ async function refuseIfEmpty(context: Context, text: string, guess: Guess): Prom
   // The user may have no right to read what was not named.
   if ((await hasKeys(context, prefix)) || !(await hasKeys(context, guess.prefix).catch(() => false))) return;
   const failure = new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
-  failure.hint = `did you mean ${guess.text}?`;
+  failure.hint = `did you mean ${guess.args.map(shellWord).join(' ')}?`;
   throw failure;
 }
 
@@ -40,19 +41,19 @@ async function hasKeys(context: Context, prefix: ByteString): Promise<boolean> {
 /** `/config/web@3` */
 function releaseWithoutSlash(text: string): Guess | undefined {
   const [, name, release] = /^(.*[^/])@([1-9]\d{0,8})$/s.exec(text) ?? [];
-  return name === undefined ? undefined : { prefix: textToByteString(`${name}/`), text: `${name}/@${release}` };
+  return name === undefined ? undefined : { prefix: textToByteString(`${name}/`), args: [`${name}/@${release}`] };
 }
 
 /** `/config/web/port=9090` */
 function optionInPrefix(text: string): Guess | undefined {
   const at = text.lastIndexOf('/', text.indexOf('=')) + 1;
   if (!text.includes('=') || at === 0) return undefined;
-  return { prefix: textToByteString(text.slice(0, at)), text: `${text.slice(0, at)} ${text.slice(at)}` };
+  return { prefix: textToByteString(text.slice(0, at)), args: [text.slice(0, at), text.slice(at)] };
 }
 
 /** `config/web/` */
 function withoutFirstSlash(text: string): Guess | undefined {
   return text.startsWith('/')
     ? undefined
-    : { prefix: folderOf({ prefix: `/${text}`, separator: '/' }), text: `/${text}` };
+    : { prefix: folderOf({ prefix: `/${text}`, separator: '/' }), args: [`/${text}`] };
 }

@@ -36,6 +36,8 @@ export interface RunOptions {
    * typed answer.
    */
   answer?: (question: string) => Promise<string>;
+  /** Makes standard output a terminal. */
+  isTerminal?: boolean;
   /** Keeps standard input open after `stdin`. */
   stdinOpen?: boolean;
   /** Typed every 100 ms until the command ends. */
@@ -50,6 +52,7 @@ export interface RunOptions {
 /** Runs rosterctl inside this process. */
 export async function rosterctl(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
   const stdout = new Collected(options.onStdout);
+  if (options.isTerminal === true) Object.assign(stdout, { isTTY: true });
   const stdin = new PassThrough();
   const stderr = new Collected((text) => {
     options.onStderr?.(text);

@@ -19,7 +19,13 @@ export function refusalText(key: ByteString, rule: string, prefix?: ByteString):
 }
 
 /** The prefix whose schema has caused an error with this message, if any. */
-export const refusingPrefix = (message: string): string | undefined => / \(schema of (.*\/)\)$/.exec(message)?.[1];
+export function refusingPrefix(message: string): string | undefined {
+  const prefix = / \(schema of (.*\/)\)$/.exec(message)?.[1];
+  // Undoes `shown`, because suggested commands need the prefix itself.
+  return prefix?.replace(/\\u(00[0189][\da-f]|007f|202[89])/g, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
+}
 
 /** One line, because clients write errors to their logs. */
 function shown(text: string): string {
