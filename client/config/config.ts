@@ -236,7 +236,8 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   /** `rejection`: why a canary is not in use. `keysError`: why the keys are not. */
   #settle(used: Omit<Evaluation, 'releases' | 'report'>, rejection: Error | undefined, keysError = this.problem): void {
-    const report = this.#releases?.settle(used.canaries, rejection, keysError) ?? (() => {});
+    const report =
+      this.#releases?.settle(used.canaries, rejection, keysError, this.#schema !== undefined) ?? (() => {});
     this.noteEvaluation({ ...used, releases: this.#releases?.listDue(used.canaries) ?? {}, report });
   }
 

@@ -7,6 +7,8 @@ import {
   type Assignment,
   assignRelease,
   describeOutcome,
+  HIDDEN_REASON,
+  isSameApplication,
   loadCanaryChanges,
   loadRelease,
   type Outcome,
@@ -50,6 +52,7 @@ export class ReleaseSubscription {
   /** By prefix: the last canary that was valid, but failed in use. */
   readonly #failed = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
   #closed: Promise<void> | undefined;
+  #lastWarning: string | undefined;
   #startedWith: Fallback['runs'] | undefined;
 
   constructor(client: KeyCalls, prefixes: readonly string[], instance: ReportingInstance, service: string | undefined) {
@@ -147,15 +150,23 @@ export class ReleaseSubscription {
 
   /**
    * Records the outcome, and returns a function that reports it. `running`: the canaries in use. `rejection`: why the
-   * others are not. `keysError`: why the keys cannot be used.
+   * others are not. `keysError`: why the keys cannot be used. `mayQuote`: whether those errors can contain values.
    */
-  settle(running: readonly string[], rejection: Error | undefined, keysError: Error | undefined): () => void {
+  settle(
+    running: readonly string[],
+    rejection: Error | undefined,
+    keysError: Error | undefined,
+    mayQuote: boolean,
+  ): () => void {
     this.#running = this.#assignments.filter(({ prefix }) => running.includes(prefix));
     const outcomes = this.#assignments.map((assignment) => {
       const { prefix, canary } = assignment;
       const canaryError = running.includes(prefix) ? undefined : rejection;
       const error = canary !== undefined && canaryError === undefined ? undefined : keysError?.message;
-      const outcome = describeOutcome(assignment, { canaryError: canaryError?.message, error });
+      const isShared = mayQuote && !isSameApplication(prefix, this.#prefixes.at(-1)!);
+      if (isShared && canary !== undefined && canaryError !== undefined) this.#warn(canaryError.message);
+      const show = (reason: string | undefined): string | undefined => (isShared ? reason && HIDDEN_REASON : reason);
+      const outcome = describeOutcome(assignment, { canaryError: show(canaryError?.message), error: show(error) });
       return [prefix, { ...outcome, runs: outcome.runs ?? this.#startedWith?.get(prefix) }] as const;
     });
     this.#startedWith = undefined;
@@ -178,6 +189,11 @@ export class ReleaseSubscription {
   close(): Promise<void> {
     this.#closed ??= this.#reporter.close();
     return this.#closed;
+  }
+
+  #warn(reason: string): void {
+    if (reason !== this.#lastWarning) process.emitWarning(`rejected a canary release: ${reason}`, 'RosterWarning');
+    this.#lastWarning = reason;
   }
 
   async #applyCanary({ prefix, values }: Layer, release: number, signal: AbortSignal): Promise<Layer | Error> {

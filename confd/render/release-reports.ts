@@ -1,5 +1,6 @@
 /** Reports which releases each template runs, for `--publish`, and rejects a canary that a template cannot use. */
-import { describeOutcome } from '../../model/releases/assignment.ts';
+import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
+import { describeOutcome, HIDDEN_REASON, isSameApplication } from '../../model/releases/assignment.ts';
 import type { Rejection, ReleaseReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
@@ -23,7 +24,7 @@ export class ReleaseReports {
   judge(template: PublishedTemplate, progress: Progress): void {
     if (progress !== 'failed' || template.error === undefined) return;
     for (const { prefix } of this.#findAssignments(template)) {
-      this.#overlay.rejectCanary(prefix, `${template.resource}: ${template.error}`);
+      this.#overlay.rejectCanary(prefix, `${template.resource}: ${showError(template, prefix)}`);
     }
   }
 
@@ -44,9 +45,9 @@ export class ReleaseReports {
   #buildReport(template: PublishedTemplate, progress: Progress, before: ReleaseReport): ReleaseReport {
     const runs: Record<string, number> = {};
     const refuses: Record<string, Rejection> = {};
-    const error = progress === 'failed' ? template.error : undefined;
     for (const assignment of this.#findAssignments(template)) {
       const { prefix, canaryError } = assignment;
+      const error = progress === 'failed' ? showError(template, prefix) : undefined;
       const { runs: active, rejection } = describeOutcome(assignment, { canaryError, error });
       const release = progress === 'done' ? active : before.runs[prefix];
       if (release !== undefined) runs[prefix] = release;
@@ -68,3 +69,10 @@ export class ReleaseReports {
 }
 
 const isAncestor = (path: string, prefix: string): boolean => path.endsWith('/') && prefix.startsWith(path);
+
+/** Everyone who subscribes to `prefix` can read the result. */
+function showError({ error, prefixes }: PublishedTemplate, prefix: string): string | undefined {
+  const isForeign = (path: string): boolean =>
+    ![prefix, ...DEFAULT_ROOTS].some((own) => `${path}/`.startsWith(own)) && !isSameApplication(`${path}/`, prefix);
+  return error !== undefined && prefixes.some(isForeign) ? HIDDEN_REASON : error;
+}

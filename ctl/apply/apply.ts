@@ -21,6 +21,7 @@ import { rethrowForUser } from '../releases/errors.ts';
 import type { Outcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration } from '../releases/releases.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from '../rollouts/wait.ts';
 import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
 import { shownKey } from '../state/change-text.ts';
 import { ChangeWriter } from '../state/change-writer.ts';
@@ -34,7 +35,7 @@ import { ApplyOutput } from './output.ts';
 import { Ownership } from './ownership.ts';
 import { PrunedKeys } from './pruned-keys.ts';
 
-interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags {
+interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags, WaitFlags {
   prefix: string;
   name: string;
   plan?: boolean;
@@ -58,7 +59,7 @@ export function addApplyCommand(program: Command, context: Context): void {
       '--canary <selector>',
       'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2); requires -m',
     );
-  addAutoPromoteFlags(command).option(
+  addWaitFlags(addAutoPromoteFlags(command)).option(
     '--name <name>',
     'name to track this directory under, when several directories share a prefix',
     'default',
@@ -81,7 +82,10 @@ Examples:
   $ rosterctl apply values.yaml --lossless --prefix /config/web/
   $ rosterctl apply config-repo --spring --prefix /config/`,
     )
-    .action((args: string[], flags: ApplyFlags) => apply(context, args, flags));
+    .action(async (args: string[], flags: ApplyFlags) => {
+      await apply(context, args, flags);
+      await waitForRollout(context, folderOf({ prefix: flags.prefix, separator: '/' }), flags);
+    });
 }
 
 async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {

@@ -27,9 +27,7 @@ export interface AutoPromoteFlags {
 interface PromoteAfter {
   readonly check: string | undefined;
   readonly service: string | false | undefined;
-  /** The name that the user typed, for error messages. */
-  readonly flag: string;
-  readonly after: string;
+  readonly periodMs: number;
 }
 
 export function addAutoPromoteFlags(command: Command): Command {
@@ -60,7 +58,10 @@ export function readPromoteAfter(flags: AutoPromoteFlags): PromoteAfter | undefi
   if (after === undefined) return undefined;
   const flag = promoteAfter === undefined ? '--everyone-after' : '--promote-after';
   if (canary === undefined) throw new CommandError(`${flag} requires --canary`, Exit.BAD_ARGUMENTS);
-  return { flag, after, check, service };
+  const periodMs = parseDuration(after);
+  if (periodMs === undefined || periodMs <= 0)
+    throw new CommandError(`${flag} ${after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
+  return { periodMs, check, service };
 }
 
 /** `start` starts the canary on the lease. */
@@ -70,17 +71,14 @@ export async function autoPromote(
   options: PromoteAfter,
   start: (lease: bigint) => Promise<Outcome | undefined>,
 ): Promise<void> {
-  const periodMs = parseDuration(options.after);
-  if (periodMs === undefined || periodMs <= 0) {
-    throw new CommandError(`${options.flag} ${options.after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
-  }
+  const { periodMs } = options;
   const lease = await context.client.keepLease(LEASE_SECONDS, { signal: context.call.signal });
   try {
     const started = await start(lease.id);
     if (started?.kind !== 'canary') return;
     const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
     const onProgress = (ms: number) => bar.show(ms, periodMs, (each) => `${Math.floor(each / 1_000)}s`);
-    const watch = new CanaryWatch(context, { ...options, ...started, prefix, periodMs, lost: lease.lost, onProgress });
+    const watch = new CanaryWatch(context, { ...options, ...started, prefix, lost: lease.lost, onProgress });
     const { state, problem } = await watch.decide().finally(() => bar.end());
     await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
     if (problem !== undefined) throw new CommandError(printable(problem));

@@ -53,6 +53,15 @@ export async function loadCanaryChanges(
   return stable !== undefined && 'why' in stable ? stable : listCanaryChanges(canary, stable, prefix);
 }
 
+/** Replaces a reason in the report on one configuration if it may quote another one, which may be another team's. */
+export const HIDDEN_REASON = "the reason may quote another configuration, so it is only in the instance's log";
+
+/** A profile such as `/config/web,prod/` belongs to the team of `/config/web/`. */
+export function isSameApplication(prefix: string, other: string): boolean {
+  const [a, b] = [prefix, other].map((each) => each.replace(/,[^/]*\/$/, '/'));
+  return a === b;
+}
+
 export interface Attempt {
   /** Why the instance rejected the canary and fell back to the keys. */
   readonly canaryError: string | undefined;

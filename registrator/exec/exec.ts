@@ -64,7 +64,7 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   const service = commandService(options);
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
-  const source = new CommandSource(service, options.checks ?? []);
+  const source = new CommandSource(service, options.checks ?? [], () => ownAddress(options));
   const markerWriter = `${options.hostname}/${service?.name}/${service?.id}`;
   let onUp = (): void => {};
   // `agent.ready` waits only for the first result of a check, which may be a failure.
@@ -144,12 +144,15 @@ function commandService(options: ExecOptions): Service | undefined {
 class CommandSource implements Source {
   readonly name = 'exec';
   readonly #checks: readonly CheckDefinition[];
+  readonly #findAddress: () => string | undefined;
   #service: Service | undefined;
+  /** The address that the checks use, and their listener. Undefined while the service is not up. */
+  #checked: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
-  #isUp = false;
 
-  constructor(service: Service | undefined, checks: readonly CheckDefinition[]) {
+  constructor(service: Service | undefined, checks: readonly CheckDefinition[], findAddress: () => string | undefined) {
+    this.#findAddress = findAddress;
     this.#service = service;
     this.#checks = checks;
   }
@@ -166,15 +169,22 @@ class CommandSource implements Source {
       const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
       this.#service = { ...service, checks: observeChecks(checks, report) };
     } else report(true);
-    this.#isUp = service !== undefined;
+    this.#checked = service && { ip, report };
     this.#set('up');
     this.#sink?.ready();
   }
 
+  readdress(): void {
+    const [service, checked, ip] = [this.#service, this.#checked, this.#findAddress()];
+    if (service === undefined || ip === undefined || ip === service.ip) return;
+    this.#service = { ...service, ip };
+    if (checked !== undefined) this.register(checked.ip === service.ip ? ip : checked.ip, checked.report);
+  }
+
   /** Returns false if the service was not up. */
   drain(): boolean {
-    if (!this.#isUp) return false;
-    this.#isUp = false;
+    if (this.#checked === undefined) return false;
+    this.#checked = undefined;
     // A restarted command must pass its checks anew.
     this.#service &&= { ...this.#service, checks: [] };
     this.#set('draining');
@@ -196,10 +206,10 @@ class CommandSource implements Source {
 async function untilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<string | undefined> {
   const { port } = options;
   const chosen = options.address?.find((rule) => rule.kind === 'ip')?.ip;
-  // The address rules may choose a certain interface, and the command may listen only on that one.
-  const host = ownAddress(options) ?? '127.0.0.1';
   let warned = false;
   while (!signal.aborted) {
+    // The address rules may choose a certain interface, and the command may listen only on that one.
+    const host = ownAddress(options) ?? '127.0.0.1';
     const places = chosen === undefined ? [host, '127.0.0.1'] : [chosen, '127.0.0.1', '::1'];
     const open = await findListening(places, port);
     if (open !== undefined && (chosen !== undefined || open === host)) return open;
