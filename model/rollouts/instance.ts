@@ -224,7 +224,7 @@ function blame<V extends Values>(state: InstanceState<V>, exit: Exit, nowMs: num
   const { previous } = phase;
   if (phase.kind === 'curing') {
     const failure: Failure<V> = { values: target, previous, reason: `${exit.reason} ${RETURNED}`, halt: 'none' };
-    const returned = moveTo(state, previous, { kind: 'starting', isFallback: false });
+    const returned = moveTo(state, previous, phase);
     return exit.isClean
       ? undefined
       : { ...returned, failure: returned.failure ?? (target.id === state.wanted.id ? failure : undefined) };

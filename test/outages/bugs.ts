@@ -1,16 +1,8 @@
 /** Bugs that are planted in the compiled product at load time, to prove that the checks find them. */
-import type { Patch } from '../sim/patch-loader.ts';
+import { ROLLOUT_BUGS } from './rollouts/bugs.ts';
+import type { Bug } from './task.ts';
 
-export interface Bug {
-  readonly name: string;
-  readonly patches: readonly Patch[];
-  /** Faults that expose the bug with seed 1. */
-  readonly faults: readonly string[];
-  /** The check that must find it. */
-  readonly checker: string;
-}
-
-export const BUGS: readonly Bug[] = [
+const OUTAGE_BUGS: readonly Bug[] = [
   {
     name: 'never-holds',
     patches: [{ file: 'model/holds/instance-list', find: "isMajority ? 'held' : 'removed'", replace: "'removed'" }],
@@ -78,6 +70,8 @@ export const BUGS: readonly Bug[] = [
     checker: 'freshness',
   },
 ];
+
+export const BUGS: readonly Bug[] = [...OUTAGE_BUGS, ...ROLLOUT_BUGS];
 
 export function findBug(name: string): Bug {
   const bug = BUGS.find((each) => each.name === name);

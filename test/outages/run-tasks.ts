@@ -1,18 +1,19 @@
 /** Runs seeds in worker processes, because the simulation replaces globals. */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { Outcome, Task } from './task.ts';
+import type { Outcome, Scenario, Task } from './task.ts';
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
 /** A seed takes about a second. This limit ends a synchronous loop. */
 const SEED_MS_MAX = 120_000;
+const INSTANCE_MS_MAX = 1_000;
 
 /** Runs tasks in one worker until there are none left. Several calls can share an iterator. */
-export async function* runTasks(tasks: Iterable<Task>, bug?: string): AsyncGenerator<Outcome> {
-  const worker = fork(WORKER, bug === undefined ? [] : [bug]);
+export async function* runTasks(tasks: Iterable<Task>, scenario: Scenario, bug?: string): AsyncGenerator<Outcome> {
+  const worker = fork(WORKER, bug === undefined ? [scenario] : [scenario, bug]);
   try {
     for (const task of tasks) {
-      const timer = setTimeout(() => worker.kill('SIGKILL'), SEED_MS_MAX);
+      const timer = setTimeout(() => worker.kill('SIGKILL'), SEED_MS_MAX + INSTANCE_MS_MAX * (task.instances ?? 0));
       yield await new Promise<Outcome>((resolve, reject) => {
         worker.once('message', resolve);
         worker.once('exit', (code, signal) =>

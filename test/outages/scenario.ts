@@ -1,7 +1,6 @@
 /** One run: start a fleet, inject overlapping faults, end them, and wait for the outputs to converge. */
-import { Prng } from '../../core/util/prng.ts';
+import type { Prng } from '../../core/util/prng.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { Violation } from '../sim/violation.ts';
 import { READMISSION_MS, RECONNECT_MS } from './checks/bounds.ts';
 import { Checker } from './checks/checker.ts';
 import { type Fault, FaultContext } from './faults/context.ts';
@@ -9,12 +8,9 @@ import { NETWORK_FAULTS } from './faults/network.ts';
 import { OPERATOR_FAULTS } from './faults/operator.ts';
 import { PROCESS_FAULTS } from './faults/processes.ts';
 import { backUp, STORE_FAULTS } from './faults/store.ts';
-import { formatTime, Journal } from './journal.ts';
-import { resetPlatform } from './platform/install.ts';
-import { nowMs, simulate } from './platform/scheduler.ts';
+import type { Journal } from './journal.ts';
 import { Fleet } from './system/fleet.ts';
-import { STORE_HOST } from './system/store.ts';
-import type { Outcome, Task } from './task.ts';
+import type { Task } from './task.ts';
 
 const FAULTS: Record<string, Fault> = { ...NETWORK_FAULTS, ...STORE_FAULTS, ...PROCESS_FAULTS, ...OPERATOR_FAULTS };
 
@@ -24,22 +20,7 @@ const SETTLE_MS = RECONNECT_MS + READMISSION_MS + 1_000;
 /** The longest pause between two faults differs by seed, because some bugs need overlapping faults and others calm. */
 const PAUSES_MS_MAX = [15_000, 30_000, 60_000];
 
-export async function runSeed({ seed, faults, trace }: Task): Promise<Outcome> {
-  const journal = new Journal();
-  let failure: Outcome['failure'];
-  resetPlatform(seed);
-  try {
-    // The operator works on the store's host, which no partition separates from the store.
-    await simulate(STORE_HOST, () => run(new Prng(seed), faults, journal));
-  } catch (error) {
-    const isViolation = error instanceof Violation;
-    const text = isViolation ? error.message : `error: ${(error as Error).stack}`;
-    failure = { checker: isViolation ? error.checker : 'error', message: `at ${formatTime(nowMs())}, ${text}` };
-  }
-  return { seed, failure, digest: journal.digest, timeline: trace ? journal.lines : [] };
-}
-
-async function run(prng: Prng, faults: Task['faults'], journal: Journal): Promise<void> {
+export async function run(prng: Prng, { faults }: Task, journal: Journal): Promise<void> {
   const names = faults ?? chooseFaults(prng);
   const unknown = names.find((name) => !Object.hasOwn(FAULTS, name));
   if (unknown !== undefined) throw new Error(`unknown fault ${unknown}; use ${Object.keys(FAULTS).join(', ')}`);

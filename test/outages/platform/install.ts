@@ -23,6 +23,7 @@ export function installPlatform(): void {
   Math.random = () => prng.float();
   Object.assign(crypto, {
     randomBytes: (size: number) => Buffer.from(Array.from({ length: size }, () => prng.int(256))),
+    randomUUID: () => crypto.randomBytes(16).toString('hex'),
   });
   const connect = (target: ConstructorParameters<typeof Socket>[0]) => new Socket(target);
   Object.assign(net, { connect, createConnection: connect });

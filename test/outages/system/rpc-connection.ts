@@ -11,9 +11,11 @@ export class RpcConnection implements Peer {
   readonly process: Process;
   readonly #methods: readonly Method[];
   readonly #out: Pipe;
+  readonly #onRequest: () => void;
   readonly #calls = new Map<number, StreamHandler<Uint8Array>>();
 
-  constructor(process: Process, methods: readonly Method[], out: Pipe) {
+  constructor(process: Process, methods: readonly Method[], out: Pipe, onRequest: () => void) {
+    this.#onRequest = onRequest;
     this.process = process;
     this.#methods = methods;
     this.#out = out;
@@ -26,6 +28,7 @@ export class RpcConnection implements Peer {
       return;
     }
     const call = this.#calls.get(frame.id);
+    if (frame.type === 'data') this.#onRequest();
     if (frame.type === 'headers') this.#open(frame.id, frame.headers);
     else if (frame.type === 'data') call?.message(frame.bytes.subarray(PREFIX_BYTES));
     else if (frame.type === 'end') call?.halfClose();

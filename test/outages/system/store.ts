@@ -7,6 +7,7 @@ import { scheduleCompaction } from '../../../core/mvcc/compaction.ts';
 import { Node } from '../../../core/node/node.ts';
 import { nodeConfig, type RecoveredLog, type World } from '../../../core/node/world.ts';
 import { confStateOf } from '../../../core/raft/conf-change.ts';
+import { prefixEnd } from '../../../core/util/bytes.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { defaults } from '../../../core/wire/binary.ts';
@@ -43,6 +44,8 @@ const emptyLog = (start: number): RecoveredLog => ({
 
 export class Store {
   isServing = false;
+  /** Unary calls and messages on streams. */
+  requests = 0;
   #disk = new MemoryDisk();
   #log = emptyLog(0);
   #process = new Process(STORE_HOST);
@@ -56,6 +59,11 @@ export class Store {
   get(key: string): string | undefined {
     const found = this.#machine.store.at(key, this.revision);
     return found && Buffer.from(found.value).toString();
+  }
+
+  count(prefix: string): number {
+    const found = this.#machine.store.range(prefix, prefixEnd(prefix));
+    return typeof found === 'string' ? 0 : found.kvs.length;
   }
 
   async start(): Promise<void> {
@@ -147,7 +155,9 @@ export class Store {
     }, TICK_MS);
     await calledBack((done) => node.linearizableRead(done));
     this.#machine = machine;
-    process.onExit.add(listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out)));
+    process.onExit.add(
+      listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, () => this.requests++)),
+    );
   }
 }
 

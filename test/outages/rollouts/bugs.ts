@@ -1,0 +1,121 @@
+/** At least one planted bug for each rule of a rollout. */
+import type { Bug } from '../task.ts';
+
+const DECISIONS = 'model/rollouts/decisions';
+const INSTANCE = 'model/rollouts/instance';
+const COORDINATOR = 'client/rollout/coordinator';
+
+const BUGS: readonly Omit<Bug, 'scenario'>[] = [
+  {
+    name: 'no-first-instance',
+    patches: [{ file: DECISIONS, find: 'const allowed = isTested(state, group) ?', replace: 'const allowed = true ?' }],
+    faults: ['publish'],
+    checker: 'containment',
+  },
+  {
+    name: 'exceeds-max-parallel',
+    patches: [{ file: DECISIONS, find: 'group.members + 1) : 1', replace: 'group.members + 1) + 1 : 1' }],
+    faults: ['publish'],
+    checker: 'parallelism',
+  },
+  {
+    name: 'skips-min-healthy',
+    patches: [{ file: INSTANCE, find: 'health.sinceMs + policy.minHealthyMs', replace: 'health.sinceMs + 6_000' }],
+    faults: ['publish'],
+    checker: 'parallelism',
+  },
+  {
+    name: 'never-halts',
+    patches: [{ file: DECISIONS, find: ' || findHalt(group, wanted.change))\n', replace: ')\n' }],
+    faults: ['put'],
+    checker: 'containment',
+  },
+  {
+    name: 'forgives-disappearance',
+    patches: [{ file: COORDINATOR, find: '!group.resumed.includes(turn.id)', replace: 'false' }],
+    faults: ['put', 'kill'],
+    checker: 'containment',
+  },
+  {
+    name: 'hides-halt',
+    patches: [{ file: 'model/rollouts/progress', find: "section === 'halts'", replace: 'false' }],
+    faults: ['publish'],
+    checker: 'convergence',
+  },
+  {
+    name: 'keeps-halt',
+    patches: [{ file: COORDINATOR, find: 'isSuperseded(this.#client, halt.change, options)', replace: 'false' }],
+    faults: ['publish'],
+    checker: 'convergence',
+  },
+  {
+    name: 'change-frees-turn',
+    patches: [
+      {
+        file: INSTANCE,
+        find: 'return { ...state, wanted: values, wantedSinceMs',
+        replace: "return { ...state, phase: { kind: 'running' }, wanted: values, wantedSinceMs",
+      },
+    ],
+    faults: ['publish'],
+    checker: 'parallelism',
+  },
+  {
+    name: 'rewrite-clears-halt',
+    patches: [
+      {
+        file: 'client/rollout/stamps',
+        find: '!(await hasSameValues(client, toKeyRange(range), change, options))',
+        replace: 'true',
+      },
+    ],
+    faults: ['put', 'rewrite'],
+    checker: 'containment',
+  },
+  {
+    name: 'unhealthy-waits',
+    patches: [
+      { file: DECISIONS, find: "if (health.kind === 'healthy')\n", replace: "if (health.kind !== 'unknown')\n" },
+    ],
+    faults: ['publish', 'breakHost'],
+    checker: 'cure',
+  },
+  {
+    name: 'boots-with-newest',
+    patches: [{ file: 'client/rollout/rollout', find: "start.kind === 'newest'", replace: 'true' }],
+    faults: ['publish', 'kill', 'scaleUp'],
+    checker: 'start',
+  },
+  {
+    name: 'full-store-restarts-all',
+    patches: [{ file: 'client/rollout/rollout', find: 'if (isDenied && this.state', replace: 'if (this.state' }],
+    faults: ['fillStore'],
+    checker: 'parallelism',
+  },
+  {
+    name: 'canaries-skip-turns',
+    patches: [
+      {
+        file: DECISIONS,
+        find: "return { kind: 'queue' };\n    //",
+        replace: "return { kind: isCanaryTrack(wanted.change.track) ? 'cure' : 'queue' };\n    //",
+      },
+    ],
+    faults: ['canary', 'promote', 'abort'],
+    checker: 'parallelism',
+  },
+  {
+    name: 'wait-trusts-old-reports',
+    patches: [
+      {
+        file: 'model/rollouts/completion',
+        find: "each.state === 'current' && hasRead(each)",
+        replace: "each.state === 'current'",
+      },
+    ],
+    faults: ['publish', 'put', 'freeze'],
+    checker: 'wait',
+  },
+];
+
+export const ROLLOUT_BUGS: readonly Bug[] = BUGS.map((bug) => ({ ...bug, scenario: 'rollouts' }));
