@@ -4,7 +4,7 @@
  */
 import { countAllowedTurns, type RolloutPolicy } from '../../../model/rollouts/policy.ts';
 import { formatGroupPrefix, SECTIONS } from '../../../model/rollouts/records.ts';
-import { check } from '../../sim/violation.ts';
+import { Violation } from '../../sim/violation.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { STORE_HOST, type Store } from '../system/store.ts';
@@ -15,6 +15,15 @@ const ROOT = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
 /** After this time without a fault, an instance has reconnected and repaired its records. */
 const CALM_MS = 25_000;
 const CURE_MS = 5_000;
+
+/** Throws from another task, because the product would catch an error in its own callback. */
+function check(condition: boolean, checker: string, text: () => string): void {
+  if (condition) return;
+  const violation = new Violation(checker, text());
+  queueMicrotask(() => {
+    throw violation;
+  });
+}
 
 export class Checker implements Observer {
   instances: readonly Instance[] = [];
