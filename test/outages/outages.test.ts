@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { byTier } from '../support/tier.ts';
 import { BUGS } from './bugs.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -37,9 +38,25 @@ describe('the outage simulator', () => {
     expect(await simulate('--seeds', '10')).toEqual({ code: 0, output: '10 passed, 0 failed\n' });
   });
 
-  it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker }) => {
-    const { code, output } = await simulate('--bug', name, '--seeds', '1');
-    expect(output).toMatch(new RegExp(`^seed 1 failed at [\\d.]+ s, ${checker}: `));
+  it('finds no violation in the first seeds of rollouts', async () => {
+    const seeds = byTier({ quick: 2, ci: 10, soak: 1_000 });
+    const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
+    expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
+  });
+
+  it('needs at most twelve times the requests for a rollout to ten times the instances', async () => {
+    const count = async (instances: number) => {
+      const { code, output } = await simulate('--scenario', 'rollouts', '--instances', String(instances));
+      expect(code, output).toBe(0);
+      return Number(/(\d+) requests/.exec(output)![1]);
+    };
+    const size = byTier({ quick: 12, ci: 12, soak: 100 });
+    expect((await count(10 * size)) / (await count(size))).toBeLessThanOrEqual(12);
+  });
+
+  it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker, seed = 1 }) => {
+    const { code, output } = await simulate('--bug', name, '--from', String(seed), '--seeds', '1');
+    expect(output).toMatch(new RegExp(`^seed ${seed} failed at [\\d.]+ s, ${checker}: `));
     expect(code).toBe(1);
   });
 });

@@ -157,9 +157,10 @@ export class Checker implements Observer {
   }
 
   /** Called when `--wait` has succeeded. */
-  checkWait(): void {
-    // The last poll may have preceded a change.
-    if (nowMs() - Math.max(this.#changedMs, this.#storeTroubledMs) < 1_000) return;
+  checkWait(startMs: number): void {
+    // The last poll may have preceded another change.
+    const changedMs = Math.max(this.#changedMs, this.#storeTroubledMs);
+    if (changedMs > startMs && nowMs() - changedMs < 1_000) return;
     for (const instance of this.instances) {
       const { name, value, bootedMs = nowMs() } = instance;
       if (nowMs() - bootedMs < 1_000 || !this.#reports(instance) || !this.#isCalm(instance, 0)) continue;

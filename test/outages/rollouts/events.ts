@@ -5,6 +5,7 @@ import { AlarmAction, AlarmType } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Journal } from '../journal.ts';
 import { partition } from '../platform/network.ts';
+import { nowMs } from '../platform/scheduler.ts';
 import { type Backup, STORE_HOST, type Store } from '../system/store.ts';
 import type { Checker } from './checker.ts';
 import { BEHAVIORS, type Instance, PREFIX } from './instance.ts';
@@ -80,7 +81,8 @@ export class World {
       this.note(text);
     });
     await this.use(isChanged ? operator : undefined, async () => {
-      if ((await operator.wait(WAIT_MS)) === undefined) checker.checkWait();
+      const startMs = nowMs();
+      if ((await operator.wait(WAIT_MS)) === undefined) checker.checkWait(startMs);
     });
   }
 }
