@@ -2,17 +2,13 @@
 import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
 import type { Stamps } from '../../model/rollouts/change.ts';
-import {
-  type GroupProgress,
-  type ReportedHalt,
-  summarizeRollouts,
-  withoutResumed,
-} from '../../model/rollouts/progress.ts';
-import { formatResumed, formatResumeKey, parseResumed } from '../../model/rollouts/records.ts';
+import { type HaltSource, withoutEndedHalts } from '../../model/rollouts/ended-halts.ts';
+import { type GroupProgress, summarizeRollouts } from '../../model/rollouts/progress.ts';
+import { formatResumed, formatResumeKey } from '../../model/rollouts/records.ts';
 import { listEntries, readIfPermitted, type Store } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../api.ts';
 import { ClientStore } from '../model-store.ts';
-import { isSuperseded, readStamps } from './stamps.ts';
+import { createRangeSource, readStamps } from './stamps.ts';
 
 export class ProgressReader {
   readonly #client: EtcdClient;
@@ -27,17 +23,13 @@ export class ProgressReader {
 
   /** Omits the halts that are over, also if no instance is running to remove them. `prefix` is a byte string. */
   async read(prefix: string): Promise<GroupProgress[]> {
+    const source: HaltSource = {
+      ...createRangeSource(this.#client, this.#call),
+      readValue: async (key) => (await readIfPermitted(this.#store, this.#store.get([key])))?.entries[0]?.value,
+    };
     const groups: GroupProgress[] = [];
-    for (const group of summarizeRollouts(await listEntries(this.#store, SUBSCRIBERS_PREFIX + prefix))) {
-      const halts: ReportedHalt[] = [];
-      const { halts: unresumed } =
-        group.halts.length === 0 ? group : withoutResumed(group, await this.#readResumed(group.prefix));
-      for (const halt of unresumed) {
-        if (halt.record === undefined || !(await isSuperseded(this.#client, halt.record.change, this.#call)))
-          halts.push(halt);
-      }
-      groups.push({ ...group, halts });
-    }
+    for (const group of summarizeRollouts(await listEntries(this.#store, SUBSCRIBERS_PREFIX + prefix)))
+      groups.push(await withoutEndedHalts(source, group));
     return groups;
   }
 
@@ -59,10 +51,5 @@ export class ProgressReader {
       const write = { key: utf8ToByteString(formatResumeKey(own)), value: utf8ToByteString(formatResumed(resumed)) };
       await this.#store.commit({ conditions: [], writes: [write] });
     }
-  }
-
-  async #readResumed(prefix: string): Promise<readonly string[]> {
-    const found = await readIfPermitted(this.#store, this.#store.get([utf8ToByteString(formatResumeKey(prefix))]));
-    return parseResumed(found?.entries[0]?.value ?? '');
   }
 }

@@ -1,10 +1,12 @@
 /** Reads the stamps that identify a state of the configuration; see model/rollouts/change.ts. */
 import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import { type Change, matchesStamps, type Stamp, type Stamps } from '../../model/rollouts/change.ts';
+import type { Change, Stamp, Stamps } from '../../model/rollouts/change.ts';
+import { hasNewerValues, type RangeSource } from '../../model/rollouts/ended-halts.ts';
 import type { CallOptions, EtcdClient } from '../api.ts';
 import { splitIntoBatches } from '../batches.ts';
 import { filterReadable, isDenial } from '../denial.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../key.ts';
+import { toEntry } from '../model-store.ts';
 import { readAll } from '../pages.ts';
 import { hasCode } from '../presence/lease-writer.ts';
 import { get } from '../txn.ts';
@@ -53,30 +55,19 @@ export async function readStamps(
   });
 }
 
-/** Whether the keys have changed since. Writing the same values again does not count, unless that history is lost. */
-export async function isSuperseded(client: Client, change: Change, options: CallOptions): Promise<boolean> {
-  const current = await readStamps(client, Object.keys(change.stamps), 0, options);
-  for (const [range, stamp] of Object.entries(current)) {
-    if (matchesStamps({ [range]: stamp }, change.stamps)) continue;
-    if (!(await hasSameValues(client, toKeyRange(range), change, options))) return true;
-  }
-  return false;
+export function createRangeSource(client: Client, options: CallOptions): RangeSource {
+  return {
+    readStamps: (ranges) => readStamps(client, ranges, 0, options),
+    async readRange(range, revision) {
+      try {
+        return (await readAll(client, toKeyRange(range), { ...options, revision })).kvs.map(toEntry);
+      } catch (error) {
+        if (isHistoryLost(error)) return undefined;
+        throw error;
+      }
+    },
+  };
 }
 
-async function hasSameValues(
-  client: Client,
-  range: KeyRange,
-  { revision }: Change,
-  options: CallOptions,
-): Promise<boolean> {
-  try {
-    const before = (await readAll(client, range, { ...options, revision })).kvs;
-    const { kvs: now } = await readAll(client, range, options);
-    const isSame = ({ key, value }: (typeof now)[number], index: number): boolean =>
-      key === before[index]?.key && Buffer.compare(value, before[index].value) === 0;
-    return now.length === before.length && now.every(isSame);
-  } catch (error) {
-    if (isHistoryLost(error)) return false;
-    throw error;
-  }
-}
+export const isSuperseded = (client: Client, change: Change, options: CallOptions): Promise<boolean> =>
+  hasNewerValues(createRangeSource(client, options), change);

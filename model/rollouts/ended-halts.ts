@@ -1,0 +1,41 @@
+/** Decides which stored halts are over. Instances remove those, but none may be running. */
+import { type ByteText, encodeUtf8 } from '../byte-text.ts';
+import type { Entry } from '../store.ts';
+import { type Change, matchesStamps, type Stamps } from './change.ts';
+import { type GroupProgress, withoutResumed } from './progress.ts';
+import { formatResumeKey, parseResumed } from './records.ts';
+
+export interface RangeSource {
+  /** The current stamps. Omits the ranges that cannot be read. */
+  readStamps(ranges: readonly string[]): Promise<Stamps>;
+  /** Revision 0 is the current one. Resolves with undefined if the store no longer has the revision. */
+  readRange(range: string, revision: number): Promise<readonly Pick<Entry, 'key' | 'value'>[] | undefined>;
+}
+
+export interface HaltSource extends RangeSource {
+  /** Resolves with undefined if the key is missing or cannot be read. */
+  readValue(key: ByteText): Promise<ByteText | undefined>;
+}
+
+/** Omits the halts that were resumed or replaced by a newer change. */
+export async function withoutEndedHalts(source: HaltSource, group: GroupProgress): Promise<GroupProgress> {
+  if (group.halts.length === 0) return group;
+  const resumed = parseResumed((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
+  const halts = [];
+  for (const halt of withoutResumed(group, resumed).halts) {
+    if (halt.record === undefined || !(await hasNewerValues(source, halt.record.change))) halts.push(halt);
+  }
+  return { ...group, halts };
+}
+
+/** Writing the same values again does not count, unless that history is lost. */
+export async function hasNewerValues(source: RangeSource, { stamps, revision }: Change): Promise<boolean> {
+  for (const [range, stamp] of Object.entries(await source.readStamps(Object.keys(stamps)))) {
+    if (matchesStamps({ [range]: stamp }, stamps)) continue;
+    const before = await source.readRange(range, revision);
+    const now = before && (await source.readRange(range, 0));
+    if (before === undefined || now?.length !== before.length) return true;
+    if (now.some(({ key, value }, index) => key !== before[index]?.key || value !== before[index]?.value)) return true;
+  }
+  return false;
+}
