@@ -9,7 +9,7 @@ import type { CallOptions, EtcdClient } from './api.ts';
 import { isDenial, nameDenial, rethrowNamed } from './denial.ts';
 import { prefixRange } from './key.ts';
 import { readPages } from './pages.ts';
-import { del, get, put, unchanged, unchangedSince } from './txn.ts';
+import { del, get, nested, put, unchanged, unchangedSince } from './txn.ts';
 
 type Client = Pick<EtcdClient, 'range' | 'txn'>;
 
@@ -76,8 +76,7 @@ function toCompare({ key, isPrefix, operator, modRevision }: Condition): Compare
 }
 
 function toOperations(writes: readonly Write[], conditions: number): RequestOp[] {
-  const nest = (success: RequestOp[]): RequestOp => ({ request_txn: { compare: [], success, failure: [] } });
-  return nestWrites(writes.map(toOperation), conditions, nest);
+  return nestWrites(writes.map(toOperation), conditions, nested);
 }
 
 function toOperation({ key, value, lease = 0n }: Write): RequestOp {

@@ -38,6 +38,11 @@ export function del(target: Target): RequestOp {
   return { request_delete_range: { ...defaults(DeleteRangeRequest), ...toRange(target) } };
 }
 
+/** An unconditional transaction within another one. */
+export function nested(success: RequestOp[]): RequestOp {
+  return { request_txn: { compare: [], success, failure: [] } };
+}
+
 /** True if the key does not exist, or the range is empty. */
 export function absent(target: Target): Compare {
   return created(target, 0);

@@ -11,7 +11,8 @@ import {
 } from '../../model/services/instance.ts';
 import { CommandError, type Context } from '../context.ts';
 import { printable, printText } from '../output/columns.ts';
-import type { PrefixFlags, Scope, View } from './read-fleet.ts';
+import type { Scope, View } from './read-fleet.ts';
+import { checkRemaining, type RemainingFlags } from './remaining.ts';
 import {
   describeApplied,
   filesJson,
@@ -27,7 +28,7 @@ import { type Edit, type Written, writeOverrides } from './write-overrides.ts';
 /** With more services, one watch on all of them is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
 
-export interface ChangeFlags extends PrefixFlags {
+export interface ChangeFlags extends RemainingFlags {
   /** Also wait for the renderers. */
   readonly wait?: boolean;
   readonly timeout?: number;
@@ -35,6 +36,7 @@ export interface ChangeFlags extends PrefixFlags {
 
 export interface Change {
   readonly edit: Edit;
+  readonly stopsTraffic?: boolean;
   /** Whether a record of the instance shows that its agent has applied the override. */
   readonly isApplied: (instance: Instance, layout: string) => boolean;
   /** Whether the change concerns an instance, which it may leave as it was. */
@@ -52,6 +54,7 @@ const isWithdrawn = ({ state }: Instance): boolean => state === 'draining' || st
 
 export const DRAIN: Change = {
   edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
+  stopsTraffic: true,
   // An unhealthy instance is not enough, because a template that fails open lists it.
   isApplied: isWithdrawn,
   affects: ({ after }) => after.state === 'draining',
@@ -61,6 +64,7 @@ export const DRAIN: Change = {
 
 export const MAINTENANCE: Change = {
   edit: { update: ({ node }) => ({ isMaintenance: true, node }) },
+  stopsTraffic: true,
   isApplied: isWithdrawn,
   affects: () => true,
   describe: (ids) => `Started maintenance of ${ids}.`,
@@ -92,6 +96,7 @@ export const RESUME_NODE: Change = {
 /** Undefined restores the weight of the service definition, which only the agent knows. */
 export const changeWeight = (weight: number | undefined): Change => ({
   edit: { weight },
+  stopsTraffic: weight === 0,
   isApplied: ({ attrs }, layout) => weight === undefined || layout !== 'json' || readWeightAttribute(attrs) === weight,
   affects: () => true,
   describe: (ids) =>
@@ -107,7 +112,8 @@ export async function applyChange(
   change: Change,
   flags: ChangeFlags,
 ): Promise<void> {
-  const written = await writeOverrides(context, targets, change.edit);
+  const guard = change.stopsTraffic && flags.minRemaining ? () => checkRemaining(context, targets, flags) : undefined;
+  const written = await writeOverrides(context, targets, change.edit, guard);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still be in a file.
   const { files, duplicates } = await confirm(context, flags.wait ? written : affected, change, flags).catch(

@@ -1,6 +1,6 @@
 /** service: the subcommands and their flags. */
 
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
 import { isFormerId } from '../../model/services/former-id.ts';
@@ -17,9 +17,17 @@ import {
   RESUME,
 } from './change.ts';
 import { explainService } from './explain.ts';
-import { addSubcommand, addWaitFlags, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
+import {
+  addSubcommand,
+  addWaitFlags,
+  minRemainingOption,
+  parseCount,
+  RENDERED_HELP,
+  UNCONFIRMED_HELP,
+} from './flags.ts';
 import { forgetService } from './forget.ts';
 import type { PrefixFlags } from './read-fleet.ts';
+import { warnOfLastHealthy } from './remaining.ts';
 import { type SelectFlags, selectInstances } from './select.ts';
 import { getService, listServices, type ShowFlags } from './show.ts';
 import { type WaitFlags, waitForService } from './wait.ts';
@@ -85,7 +93,11 @@ function addChangeCommands(service: Command, context: Context): void {
     isJson(context);
     const { service, targets } = await selectInstances(context, name, ids, flags);
     const { edit } = change;
-    if ('weight' in edit && edit.weight !== undefined) warnOfWeight(context, service, targets, edit.weight);
+    const weight = 'weight' in edit ? edit.weight : undefined;
+    if (weight !== undefined) warnOfUnweighted(context, targets);
+    if (weight !== undefined && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
+      context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
+    else if (change.stopsTraffic) warnOfLastHealthy(context, [service], targets, flags);
     const all = change === RESUME ? withFormerIds(service, targets) : targets;
     if (change === RESUME) rejectAgentState(all);
     await applyChange(context, all, change, flags);
@@ -96,10 +108,14 @@ function addChangeCommands(service: Command, context: Context): void {
       'Stops new traffic to instances until they are resumed',
       `\n${RENDERED_HELP}${example('drain web --node app-2 -m "kernel upgrade" --wait')}`,
     ),
-  ).action(run(DRAIN));
+  )
+    .addOption(minRemainingOption())
+    .action(run(DRAIN));
   addWaitFlags(
     add('maintenance <name> [id...]', 'Puts instances in maintenance until they are resumed', `\n${RENDERED_HELP}`),
-  ).action(run(MAINTENANCE));
+  )
+    .addOption(minRemainingOption())
+    .action(run(MAINTENANCE));
   add(
     'resume <name> [id...]',
     'Ends a drain or maintenance, and keeps the weight',
@@ -111,26 +127,27 @@ function addChangeCommands(service: Command, context: Context): void {
     `\nThe weight "default" restores that of the service definition.${example('weight web app-1:web:8080 5')}`,
   )
     .usage('[options] <name> [id...] <weight>')
+    .addOption(minRemainingOption())
     .action((name: string, words: string[], flags: Flags) =>
       run(changeWeight(parseWeight(words.at(-1)!)))(name, words.slice(0, -1), flags),
     );
 }
 
-function warnOfWeight(
-  context: Context,
-  service: ServiceStatus,
-  targets: readonly InstanceStatus[],
-  weight: number,
-): void {
+function warnOfUnweighted(context: Context, targets: readonly InstanceStatus[]): void {
   const unweighted = targets.filter((target) => target.instance !== undefined && target.weight === undefined);
   if (unweighted.length > 0) {
     const named = listNames(unweighted.map(({ id }) => id));
     context.warn(`Warning: ${named}: no record in the json layout, so readers cannot see the weight`);
   }
+}
+
+function leavesOnlyZeroWeights(
+  { instances }: ServiceStatus,
+  targets: readonly InstanceStatus[],
+  weight: number,
+): boolean {
   const changed = new Set(targets.filter((target) => target.weight !== undefined));
-  if (hasOnlyZeroWeights(service.instances.map((each) => (changed.has(each) ? { ...each, weight } : each)))) {
-    context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
-  }
+  return hasOnlyZeroWeights(instances.map((each) => (changed.has(each) ? { ...each, weight } : each)));
 }
 
 /** Adds the former IDs whose overrides withdraw the targets. Throws if that would resume another instance, too. */
@@ -169,11 +186,6 @@ function rejectAgentState(targets: readonly InstanceStatus[]): void {
   );
   error.hint = END_AGENT_MAINTENANCE;
   throw error;
-}
-
-function parseCount(text: string): number {
-  if (/^\d{1,9}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Expected a non-negative integer.');
 }
 
 function parseWeight(text: string): number | undefined {

@@ -1,5 +1,5 @@
 /** Flags and help that the service and node commands share. */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { timeoutOption } from './wait-until.ts';
 
 export function addSubcommand(parent: Command, usage: string, description: string, help: string): Command {
@@ -16,6 +16,17 @@ export function addSubcommand(parent: Command, usage: string, description: strin
 
 export function addWaitFlags(command: Command): Command {
   return command.option('--wait', 'wait until every renderer has removed the instances').addOption(timeoutOption());
+}
+
+export const minRemainingOption = (): Option =>
+  new Option(
+    '--min-remaining <count>',
+    'fail and change nothing if a service would keep fewer healthy instances in use',
+  ).argParser(parseCount);
+
+export function parseCount(text: string): number {
+  if (/^\d{1,9}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Expected a non-negative integer.');
 }
 
 export const UNCONFIRMED_HELP = 'Exits with code 1 if nothing matches, or no agent applies the change in time.';

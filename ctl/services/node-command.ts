@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import type { ChangeFlags } from './change.ts';
-import { addSubcommand, addWaitFlags, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
+import { addSubcommand, addWaitFlags, minRemainingOption, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
 import { forgetNode } from './forget-node.ts';
 import { drainInstances, listNodes, resumeInstances } from './nodes.ts';
 import type { PrefixFlags } from './read-fleet.ts';
@@ -22,7 +22,9 @@ export function addNodeCommand(program: Command, context: Context): void {
       'Drains the instances that a node has now',
       `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}\n${RENDERED_HELP}\n\nExample:\n  $ rosterctl node drain app-2 -m "kernel upgrade" --wait`,
     ),
-  ).action((name: string, flags: ChangeFlags) => drainInstances(context, name, flags));
+  )
+    .addOption(minRemainingOption())
+    .action((name: string, flags: ChangeFlags) => drainInstances(context, name, flags));
   addSubcommand(
     node,
     'resume <name>',

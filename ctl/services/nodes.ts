@@ -9,6 +9,7 @@ import { readRecords } from '../keys/read-records.ts';
 import { type Column, printColumns, printText } from '../output/columns.ts';
 import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
 import { type PrefixFlags, readFleet, rootsOf, type View } from './read-fleet.ts';
+import { warnOfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachable } from './unreachable.ts';
 import { count, isJson, listNames, notFound, quote } from './wording.ts';
@@ -114,7 +115,8 @@ export async function drainInstances(context: Context, name: string, flags: Chan
   const { view, instances } = await readInstances(context, name, flags);
   // A node that has stopped cleanly is known only from its overrides.
   if (instances.length === 0) findNode(view, name);
-  else await applyChange(context, instances, drainNode(name), flags);
+  warnOfLastHealthy(context, view.services, instances, flags);
+  if (instances.length > 0) await applyChange(context, instances, drainNode(name), flags);
   const missed = findUnlistedServices(view, name);
   if (missed.length > 0) {
     const error = new CommandError(

@@ -58,6 +58,7 @@ interface Reading extends Pick<View, 'records' | 'prefixes'> {
   readonly denied: readonly string[];
   /** The prefixes of which only a part could be read. */
   readonly narrowed: readonly string[];
+  readonly revision: number;
 }
 
 /** Whether the absence of a key under `prefix` means that it does not exist. */
@@ -118,7 +119,7 @@ export function warnOfHiddenFiles(context: Context, view: View): void {
   if (!wasRead(view, PUBLISHED_PREFIX)) warnOfDenial(context, [PUBLISHED_PREFIX]);
 }
 
-function warnOfDenial(context: Context, prefixes: readonly string[]): void {
+export function warnOfDenial(context: Context, prefixes: readonly string[]): void {
   context.warnOnce(`Warning: the result may be incomplete without read permission on ${listNames(prefixes)}`);
 }
 
@@ -164,7 +165,7 @@ export async function readSources(context: Context, scope: Scope): Promise<Readi
       throw new CommandError(`permission denied: the user needs read permission on ${listNames(wanted)}`);
     }
   }
-  return { records, prefixes, denied, narrowed };
+  return { records, prefixes, denied, narrowed, revision };
 }
 
 /** Invalid records of instances appear in their status instead. */

@@ -1,8 +1,9 @@
 /** Changes the state or the weight of overrides and keeps the other, even if another operator writes at the same time. */
 import { textOf } from '../../client/text/entry.ts';
-import { del, get, pairAt, put, unchanged } from '../../client/txn.ts';
-import type { KeyValue } from '../../core/wire/messages.ts';
+import { del, get, nested, pairAt, put, unchanged } from '../../client/txn.ts';
+import type { Compare, KeyValue } from '../../core/wire/messages.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
+import { nestWrites } from '../../model/nested-writes.ts';
 import {
   DRAINS_PREFIX,
   readWithdrawal,
@@ -16,6 +17,9 @@ import { CommandError, type Context } from '../context.ts';
 
 /** With two keys each, within etcd's default limit of 128 operations in a transaction. */
 const BATCH_INSTANCES_MAX = 64;
+/** Nested transactions hold 4,096 writes if there are at most 64 conditions. */
+const GUARDED_INSTANCES_MAX = 2_048;
+const GUARDED_CONDITIONS_MAX = 64;
 const ATTEMPTS_MAX = 10;
 
 export type Edit =
@@ -29,17 +33,25 @@ export interface Written extends InstanceName {
   readonly drainedNode: string | undefined;
 }
 
+/** Resolves with additional conditions for the write, the most important first. Rejects if nothing must be written. */
+export type Guard = () => Promise<readonly Compare[]>;
+
+/** With `guard`, all instances change in one transaction. */
 export async function writeOverrides(
   context: Context,
   instances: readonly InstanceName[],
   edit: Edit,
+  guard?: Guard,
 ): Promise<Written[]> {
+  if (guard !== undefined && instances.length > GUARDED_INSTANCES_MAX)
+    throw new CommandError(`--min-remaining is limited to changes of ${GUARDED_INSTANCES_MAX} instances`);
+  const size = guard === undefined ? BATCH_INSTANCES_MAX : GUARDED_INSTANCES_MAX;
   const all: Written[] = [];
-  for (let at = 0; at < instances.length; at += BATCH_INSTANCES_MAX) {
+  for (let at = 0; at < instances.length; at += size) {
     let written: Written[] | undefined;
     for (let attempt = 0; written === undefined; attempt++) {
       if (attempt === ATTEMPTS_MAX) throw new CommandError('the overrides keep changing; run the command again');
-      written = await writeBatch(context, instances.slice(at, at + BATCH_INSTANCES_MAX), edit);
+      written = await writeBatch(context, instances.slice(at, at + size), edit, await guard?.());
     }
     all.push(...written);
   }
@@ -50,14 +62,26 @@ async function writeBatch(
   { client, call }: Context,
   instances: readonly InstanceName[],
   edit: Edit,
+  guarded: readonly Compare[] | undefined,
 ): Promise<Written[] | undefined> {
   const keys = instances.flatMap(({ name, id }) =>
     [OVERRIDES_PREFIX, DRAINS_PREFIX].map((root) => `${root}${name}/${id}`),
   );
-  const read = await client.txn({ success: keys.map((key) => get(key)) }, call);
-  const plans = instances.map((instance, at) => plan(instance, pairAt(read, 2 * at), pairAt(read, 2 * at + 1), edit));
-  const success = plans.flatMap(({ writes }) => writes);
-  const compare = keys.map((key, index) => unchanged(key, pairAt(read, index)?.mod_revision ?? 0));
+  const pairs: (KeyValue | undefined)[] = [];
+  for (let at = 0; at < keys.length; at += 2 * BATCH_INSTANCES_MAX) {
+    const success = keys.slice(at, at + 2 * BATCH_INSTANCES_MAX).map((key) => get(key));
+    const read = await client.txn({ success }, call);
+    pairs.push(...success.map((_, index) => pairAt(read, index)));
+  }
+  const plans = instances.map((instance, at) => plan(instance, pairs[2 * at], pairs[2 * at + 1], edit));
+  const own = keys.map((key, index) => unchanged(key, pairs[index]?.mod_revision ?? 0));
+  // The first conditions of a guard cover every put of these keys.
+  const compare = guarded === undefined ? own : [...guarded, ...own].slice(0, GUARDED_CONDITIONS_MAX);
+  const success = nestWrites(
+    plans.flatMap(({ writes }) => writes),
+    compare.length,
+    nested,
+  );
   const isWritten = success.length === 0 || (await client.txn({ compare, success }, call)).succeeded;
   return isWritten ? plans.map(({ written }) => written) : undefined;
 }

@@ -68,7 +68,7 @@ describe('a preset is sufficient', () => {
     expect((await login(`${team}application`).resolve(name)).pick().port).toBe(port);
     await site.until(`failing ${name}`, /refused/i);
     await expect.poll(() => succeed(`get --prefix /_roster/holds/instances/${name}/`), SOON).toContain('good');
-    await succeed(`service drain ${name} good`);
+    expect((await ctl(`service drain ${name} good`)).code).toBe(0);
     await site.until(`service get ${name}`, /drain/i);
     for (const line of [`service get ${name}`, ...(team === '' ? ['service list', 'node list', 'doctor'] : [])]) {
       await succeed(line, `${team}viewer`);

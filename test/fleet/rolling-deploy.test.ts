@@ -19,7 +19,7 @@ const DOWNTIME_REQUESTS = 100;
 
 const SCRIPT = `set -e
 for node in $NODES; do
-  rosterctl service drain web --node "$node" -m deploy --wait
+  rosterctl service drain web --node "$node" -m deploy --min-remaining 2 --wait
   ssh "$node" systemctl restart web
   rosterctl service resume web --node "$node"
   rosterctl service wait web --healthy ${INSTANCES} --rendered --timeout 2m
