@@ -168,6 +168,8 @@ const allowed: Record<string, readonly string[]> = {
   'server/api/monitoring': [
     'model/backup-report.ts',
     'model/production-settings.ts',
+    'model/releases/report.ts',
+    'model/rollouts',
     'lib/host',
     'lib/grpc/call',
     'server/api/rpc',

@@ -116,6 +116,14 @@ export class Monitor {
         this.set(retainedKeys());
       },
     });
+    const countHalted = () =>
+      new Set(this.#report().resources.flatMap(({ resource, rollout }) => (rollout === 'halted' ? resource : []))).size;
+    new Gauge({
+      ...named('rollouts_halted', 'Number of resources whose update is blocked by a halted rollout.'),
+      collect() {
+        this.set(countHalted());
+      },
+    });
     const revision = () => this.#report().revision;
     new Gauge({
       ...named('revision', 'Latest store revision reflected in a rendered file.'),
@@ -201,11 +209,14 @@ export class Monitor {
 
   /**
    * Returns the targets that have never been in sync. A target that was in sync once stays ready, because its old file
-   * remains if a new version fails.
+   * remains if a new version fails. The same holds for a target whose rollout keeps the old file on purpose.
    */
   #unready(): string[] {
     const { resources } = this.#report();
-    for (const { dest, state } of resources) if (state === 'in sync') this.#seenGood.add(dest);
+    for (const { dest, state, rollout } of resources) {
+      const isKept = state === 'waiting' && (rollout === 'waiting' || rollout === 'halted');
+      if (state === 'in sync' || isKept) this.#seenGood.add(dest);
+    }
     return resources.map(({ dest }) => dest).filter((dest) => !this.#seenGood.has(dest));
   }
 

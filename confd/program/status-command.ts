@@ -41,14 +41,20 @@ function seconds(untilMs: number, nowMs: number): string {
   return `in ${Math.max(0, Math.ceil((untilMs - nowMs) / 1_000))} s`;
 }
 
+function describeState({ state, rollout }: StatusReport['resources'][number], isStale: boolean): string {
+  if (rollout === 'halted') return 'halted';
+  if (rollout === 'waiting' && state !== 'failed') return 'waiting for turn';
+  return isStale && state === 'in sync' ? 'stale' : state;
+}
+
 /** Formats the report as a table. */
 export function statusTable({ resources, files, trouble, readers }: StatusReport, nowMs: number): string {
   const isStale = readers?.renderer?.state === 'stale';
-  const rows = resources.map(({ dest, state, revision, nextRetryMs, error }) => {
+  const rows = resources.map((resource) => {
+    const { dest, revision, nextRetryMs, error } = resource;
     const retry = nextRetryMs === undefined ? '-' : seconds(nextRetryMs, nowMs);
-    const shown = isStale && state === 'in sync' ? 'stale' : state;
     const lastError = error === undefined ? '-' : `${error.stage}: ${error.message.replace(/\s*\n\s*/g, ' ')}`;
-    return [dest, shown, String(revision), retry, lastError];
+    return [dest, describeState(resource, isStale), String(revision), retry, lastError];
   });
   const table = [['FILE', 'STATE', 'REVISION', 'NEXT RETRY', 'LAST ERROR'], ...rows];
   const widths = table[0]!.map((_, column) => Math.max(...table.map((row) => row[column]!.length)));
@@ -62,11 +68,14 @@ export function statusTable({ resources, files, trouble, readers }: StatusReport
   const unconfirmed = resources
     .filter(({ reloadConfirmed }) => reloadConfirmed === false)
     .map(({ dest }) => `${dest}: reload sent, not confirmed; set confirm_reload in its resource`);
+  const halted = resources
+    .filter(({ rollout }) => rollout === 'halted')
+    .map(({ dest }) => `${dest}: the rollout is halted; "rosterctl failing" shows the cause and how to continue`);
   const troubles = trouble === undefined ? [] : [trouble];
-  return `${[...lines, ...unconfirmed, ...broken, ...troubles].join('\n')}\n`;
+  return `${[...lines, ...halted, ...unconfirmed, ...broken, ...troubles].join('\n')}\n`;
 }
 
-/** Returns the exit code: 1 if something has failed, the keys may be out of date or no renderer answers, otherwise 0. */
+/** Returns the exit code: 1 if something has failed or halted, the keys may be out of date or no renderer answers, otherwise 0. */
 export async function runStatus(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
@@ -97,5 +106,6 @@ export async function runStatus(
   }
   print(json ? `${JSON.stringify(report)}\n` : statusTable(report, Date.now()));
   const { resources, files, trouble } = report;
-  return files.length > 0 || trouble !== undefined || resources.some(({ error }) => error !== undefined) ? 1 : 0;
+  const hasFailed = resources.some(({ error, rollout }) => error !== undefined || rollout === 'halted');
+  return files.length > 0 || trouble !== undefined || hasFailed ? 1 : 0;
 }

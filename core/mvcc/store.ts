@@ -238,6 +238,17 @@ export class MvccStore implements KvStore {
     return measureSlice(this.#view, from, to, revision, limits);
   }
 
+  /** The current keys of a range, without reading their values. Examines at most `looks` keys; `next` is where to continue. */
+  keys(from: ByteString, to: ByteString, looks: number): { keys: ByteString[]; next: ByteString | undefined } {
+    this.#assertIdle();
+    const keys: ByteString[] = [];
+    const next = this.#view.space.scanSlice(from, to, looks, ({ key, last }) => {
+      if (!last.ended) keys.push(key);
+      return true;
+    });
+    return { keys, next };
+  }
+
   children(query: ChildrenQuery, limits: ChildrenLimits): ChildrenSlice {
     this.#assertIdle();
     return readChildren(this.#view, query, limits);

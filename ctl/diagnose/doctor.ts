@@ -16,6 +16,7 @@ import { type Examination, type Examined, findings } from './findings.ts';
 import { examineNodes } from './fleet-trouble.ts';
 import { isRoster, readProblems, readProductionSettings, readReserves } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
+import { examineRollouts } from './rollout-trouble.ts';
 
 interface DoctorFlags {
   readonly beforeUpgrade?: boolean;
@@ -58,7 +59,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const found: Note[] = [...findings(examination), ...(upgrade ? beforeUpgrade(examination) : [])];
   // Without a readable member, the findings above already say what is wrong.
   if (examined.some(({ status, readProblem }) => status !== undefined && readProblem === undefined)) {
-    found.push(...(await examineNodes(context)));
+    found.push(...(await examineNodes(context)), ...(await examineRollouts(context)));
   }
   const isWrong = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];

@@ -9,24 +9,32 @@ import { findNodeProblems } from '../../model/fleet/node-problems.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { checkRendered } from '../../model/fleet/rendered.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
+import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import type { GroupProgress } from '../../model/rollouts/progress.ts';
 import { FAILURES_PREFIX, readFailure } from '../../model/services/failure.ts';
+import { warnOfScope } from '../access/own-permissions.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { readRecords } from '../keys/read-records.ts';
 import { printable } from '../output/columns.ts';
 import { unsupported } from '../output/print.ts';
-import { readFleet, type View, warnOfHiddenFiles, wasRead } from '../services/read-fleet.ts';
+import { describeHalt, describeMember, suggestResume } from '../rollouts/wording.ts';
+import { readFleet, type View, warnOfDenial, warnOfHiddenFiles, wasRead } from '../services/read-fleet.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
 import { listNames, quote } from '../services/wording.ts';
 import { readNodes } from './fleet-trouble.ts';
+import { readRollouts } from './rollout-trouble.ts';
 
 /** Something that fails, on some host. */
 interface Trouble {
-  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem';
+  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem' | 'rollout';
   readonly name: string;
   readonly id?: string;
+  /** For a rollout, the name of the instance. */
   readonly host: string;
+  /** The configuration prefix of a rollout. */
+  readonly prefix?: string;
   readonly address?: string | undefined;
   readonly since?: string | undefined;
   readonly reasons: readonly string[];
@@ -38,7 +46,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, and services that have no\ninstances although a renderer uses them.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => failing(context, service));
 }
@@ -62,14 +70,17 @@ async function failing(context: Context, service: string | undefined): Promise<v
   // Without permission for a layout, a service in it would look empty.
   const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
   const nodes = await findNodeTroubles(context, service);
+  const groups = await findGroups(context, service);
   const troubles = [
     ...instances,
     ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
     ...findFailedFiles(view, service),
     ...nodes,
+    ...groups.flatMap((group) => findRolloutTroubles(group, instances)),
   ];
   // Not an error, because an older agent with another prefix or layout leaves no trace of a healthy service.
-  if (service !== undefined && isComplete(service) && troubles.length === 0 && !isKnown(view, service)) {
+  const isFound = troubles.length > 0 || groups.length > 0;
+  if (service !== undefined && isComplete(service) && !isFound && !isKnown(view, service)) {
     context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
   }
   if (format === 'json') context.print(JSON.stringify(troubles));
@@ -108,6 +119,29 @@ function findFailedFiles({ records }: View, service: string | undefined): Troubl
   );
 }
 
+async function findGroups(context: Context, service: string | undefined): Promise<GroupProgress[]> {
+  const { groups, coverage } = await readRollouts(context);
+  const selected = groups.filter(({ group }) => service === undefined || group === service);
+  if (coverage === 'none') warnOfDenial(context, [SUBSCRIBERS_PREFIX]);
+  if (coverage === 'some' && (service === undefined || selected.length === 0)) warnOfScope(context, 'rollouts');
+  return selected;
+}
+
+/** An unhealthy member is omitted if `failures` already has its check output. */
+function findRolloutTroubles(group: GroupProgress, failures: readonly Trouble[]): Trouble[] {
+  const { group: name, prefix, halts, members } = group;
+  const trouble = (host: string, ...reasons: string[]): Trouble => ({ kind: 'rollout', name, prefix, host, reasons });
+  const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
+  return [
+    ...halts.map((halt) =>
+      trouble(halt.instance, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
+    ),
+    ...members
+      .filter(({ instance, state }) => state === 'unhealthy' && !reported.has(instance))
+      .map((member) => trouble(member.instance, describeMember(member))),
+  ];
+}
+
 function instance(key: string, text: string): Trouble | undefined {
   const record = readFailure(text);
   if (record === undefined) return undefined;
@@ -126,10 +160,15 @@ function describeFailedFile(host: string, record: PublishedTemplate): Trouble[] 
   return [{ kind: 'file', name: dest ?? resource, host, since, reasons: [error] }];
 }
 
-function linesOf({ kind, name, id, host, address, since, reasons }: Trouble): string[] {
-  const place = address === undefined ? '' : ` at ${address}`;
-  const subject = kind === 'node' ? `node ${name}` : `${id === undefined ? name : `${name}/${id}`}${place} on ${host}`;
-  const head = `${subject}${since === undefined ? '' : ` since ${since}`}`;
+function describeSubject({ kind, name, id, host, address, prefix }: Trouble): string {
+  if (kind === 'node') return `node ${name}`;
+  if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
+  return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;
+}
+
+function linesOf(trouble: Trouble): string[] {
+  const { since, reasons } = trouble;
+  const head = `${describeSubject(trouble)}${since === undefined ? '' : ` since ${since}`}`;
   return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
 }
 

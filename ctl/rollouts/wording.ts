@@ -1,7 +1,7 @@
 /** How rosterctl describes rollouts. */
 import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { countUpdated, type GroupProgress, isRollingOut, type ReportedHalt } from '../../model/rollouts/progress.ts';
-import type { MemberState } from '../../model/rollouts/records.ts';
+import type { Member, MemberState } from '../../model/rollouts/records.ts';
 import { printable } from '../output/columns.ts';
 import { shellKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
@@ -9,6 +9,9 @@ import { plural } from '../state/plan.ts';
 const MEMBERS_MAX = 10;
 
 export const describeHalt = ({ instance, reason }: ReportedHalt): string => printable(`${instance} ${reason}`);
+
+export const describeMember = ({ instance, state, reason }: Member): string =>
+  printable(`${instance} is ${state}${reason ? `: it ${reason}` : ''}`);
 
 export const formatCount = (updated: number, total: number): string => `${updated} of ${plural(total, 'instance')}`;
 
@@ -22,9 +25,7 @@ export function describeGroup(group: GroupProgress): string[] {
   const count = formatCount(countUpdated(group), members.length);
   const listed = (states: readonly MemberState[]): string[] => {
     const found = members.filter(({ state }) => states.includes(state));
-    const lines = found.map(({ instance, state, reason }) =>
-      printable(`  ${instance} is ${state}${reason ? `: it ${reason}` : ''}`),
-    );
+    const lines = found.map((member) => `  ${describeMember(member)}`);
     return found.length > MEMBERS_MAX
       ? [...lines.slice(0, MEMBERS_MAX), `  and ${found.length - MEMBERS_MAX} more`]
       : lines;

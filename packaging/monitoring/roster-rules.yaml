@@ -91,3 +91,10 @@ groups:
         annotations:
           summary: "Files on {{ $labels.instance }} were updated, but the service has not reloaded them (count: {{ $value }})"
           description: The reload is failing and the renderer is retrying it. Run `roster confd status --listen {{ $labels.instance }}` to see the error.
+      - alert: RosterRolloutHalted
+        expr: max by (job) (roster_rollouts_halted or roster_confd_rollouts_halted) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A failed restart has halted a rollout (count: {{ $value }})"
+          description: Instances are still running the previous values. Run `rosterctl failing` for the cause, and then fix the change, roll it back or run `rosterctl config resume`.

@@ -60,7 +60,7 @@ describe('the alert rules and the dashboard', () => {
   it('are valid for Prometheus', (context) => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(execFileSync(promtool, ['check', 'rules', `${FOLDER}roster-rules.yaml`], { encoding: 'utf8' })).toContain(
-      'SUCCESS: 12 rules found',
+      'SUCCESS: 13 rules found',
     );
   });
 
@@ -93,6 +93,28 @@ describe('the alert rules and the dashboard', () => {
       file,
       JSON.stringify({ rule_files: [`${FOLDER}roster-rules.yaml`], evaluation_interval: '5m', tests }),
     );
+    execFileSync(promtool, ['test', 'rules', file]);
+  });
+
+  it('alert once on a halted rollout, whether members or renderers report it', (context) => {
+    const { promtool } = requirePeers(context, 'promtool');
+    const scenario = (metric: string, values: string, alerts: number) => ({
+      interval: '1m',
+      input_series: ['a', 'b'].map((instance) => ({ series: `${metric}{job="x",instance="${instance}"}`, values })),
+      promql_expr_test: [
+        {
+          expr: 'count(ALERTS{alertname="RosterRolloutHalted",alertstate="firing"}) or vector(0)',
+          eval_time: '3m',
+          exp_samples: [{ labels: '{}', value: alerts }],
+        },
+      ],
+    });
+    const tests = ['roster_rollouts_halted', 'roster_confd_rollouts_halted'].flatMap((metric) => [
+      scenario(metric, '0 1 1 1', 1),
+      scenario(metric, '1 1 1 0', 0),
+    ]);
+    const file = join(folder, 'rollout-tests');
+    writeFileSync(file, JSON.stringify({ rule_files: [`${FOLDER}roster-rules.yaml`], tests }));
     execFileSync(promtool, ['test', 'rules', file]);
   });
 });

@@ -10,7 +10,7 @@ export interface Series {
 }
 
 /** Returns a number if the metric has no labels. */
-type Read = () => number | readonly Series[];
+type Read = () => number | Promise<number> | readonly Series[];
 
 export interface PlainMetrics {
   gauge(name: string, help: string, read: Read): void;
@@ -20,13 +20,13 @@ export interface PlainMetrics {
 
 export function plainMetrics(registry: Registry): PlainMetrics {
   const add = (type: 'gauge' | 'counter') => (name: string, help: string, read: Read) => {
-    const get = () => {
-      const result = read();
+    const get = async () => {
+      const result = await read();
       const values =
         typeof result === 'number'
           ? [{ value: result }]
           : result.map(({ labels, value }) => ({ sharedLabels: labels, value }));
-      return Promise.resolve({ name, help, type, aggregator: 'sum', values });
+      return { name, help, type, aggregator: 'sum', values };
     };
     // The registry uses only `name` and `get`, but its type requires one of the package's own classes.
     registry.registerMetric({ name, get, reset: () => {} } as unknown as Metric);

@@ -13,6 +13,7 @@ import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { storeSize } from '../rpc/store-size.ts';
 import type { RpcCounts } from './call-counts.ts';
+import { countHaltedRollouts } from './halted-rollouts.ts';
 import { histogramMetric } from './histogram-metric.ts';
 import { plainMetrics } from './plain-metrics.ts';
 
@@ -44,6 +45,9 @@ export function storeMetrics(
     const value = typeof found === 'string' ? undefined : found.kvs[0]?.value;
     return ((value && readBackupReport(toByteString(value)))?.savedMs ?? 0) / 1000;
   });
+  gauge('roster_rollouts_halted', 'Number of rollout groups that a failed restart has halted.', () =>
+    countHaltedRollouts(() => machine.store),
+  );
   counter('etcd_mvcc_put_total', 'Total number of puts seen by this member.', () => machine.store.changes.puts);
   counter(
     'etcd_mvcc_delete_total',
