@@ -42,7 +42,7 @@ export function Bar({ screen }: { screen: ScreenEntry }): JSX.Element {
 
 function ScreenLink({ entry, isOpen }: { entry: ScreenEntry; isOpen: boolean }): JSX.Element {
   const { name, title, problem } = entry;
-  const n = problem === undefined ? 0 : trouble.value.counts[problem];
+  const n = problem === undefined ? 0 : (trouble.value.counts[problem] ?? 0);
   return (
     <a href={address(name)} aria-current={isOpen ? 'page' : undefined}>
       {t(title)}

@@ -64,6 +64,7 @@ export const SCREENS: readonly ScreenEntry[] = [
     title: 'Releases',
     shortcut: '4',
     first: true,
+    problem: 'rollout',
     allowed: () => listReadable(CONFIGURATIONS_PREFIX).length > 0,
     load: () => import('./screens/releases/releases.tsx'),
   },

@@ -1,13 +1,14 @@
 /** Whether the console has read everything that a statement about health depends on. */
-import { computed } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
+import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { Mirror } from '../store/mirror.ts';
 import { list, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
-import { failures, markers, nodeRecords } from './records.ts';
+import { failures, markers, nodeRecords, subscribers } from './records.ts';
 import { isFleetLoading, mirror, roots } from './services.ts';
 
 const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] => [
@@ -16,13 +17,19 @@ const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] =
   [markers, [MARKERS_PREFIX]],
   [failures, [FAILURES_PREFIX]],
   [filesMirror, [PUBLISHED_PREFIX]],
+  [subscribers, [SUBSCRIBERS_PREFIX]],
 ]);
 
-export const isLoading = computed(() => isFleetLoading.value || filesMirror.state.value === 'reading');
+/** Set by deferred-problems.ts. */
+export const isDeferredKnown = signal(false);
 
-/** Renderer reports say nothing about the health of services. */
+export const isLoading = computed(
+  () => !isDeferredKnown.value || isFleetLoading.value || filesMirror.state.value === 'reading',
+);
+
+/** The reports of renderers and subscribers say nothing about the health of services. */
 export const isHealthUnknown = computed(() =>
-  sources.value.some(([source]) => source !== filesMirror && source.state.value === 'failed'),
+  sources.value.some(([source]) => source !== filesMirror && source !== subscribers && source.state.value === 'failed'),
 );
 
 /** Says what could not be read; '' if everything could. */

@@ -56,7 +56,7 @@ export function Lede({ problem, others = [], note = '', isOpen, children }: Lede
       {others.length === 0 ? null : (
         <ul class="others">
           {others.slice(0, OTHERS_MAX).map((other) => (
-            <li key={other.title}>
+            <li key={other.title + other.subject}>
               <a href={address(...other.link)}>
                 <Said phrase={other.sentence} />
               </a>

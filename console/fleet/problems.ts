@@ -1,6 +1,6 @@
 /** All current problems as sentences, the most serious first. */
 
-import { computed } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
@@ -14,13 +14,13 @@ import { moment, type Phrase, phrase, plain, type Values } from './phrase.ts';
 import { describeError, describeStaleness, findingOf, refusalOf } from './said.ts';
 import { countIn, countUnreachable, followServices, isFlapping, nodes, type Service, services } from './services.ts';
 
-export type Kind = 'store' | 'node' | 'service' | 'file';
+export type Kind = 'store' | 'node' | 'service' | 'rollout' | 'file';
 
 export interface Problem {
   readonly kind: Kind;
   /** `bad`: something does not work. `warn`: it works, but not as wished. */
   readonly level: 'bad' | 'warn';
-  /** The node, the service, the path of the file, or the member; '' for the whole store. */
+  /** The node, the service, the path of the file, the prefix of the rollout, or the member; '' for the whole store. */
   readonly subject: string;
   /** In milliseconds since 1970; undefined if nobody knows. */
   readonly since: number | undefined;
@@ -39,7 +39,11 @@ export interface Facts {
   readonly nodes: readonly NodeStatus[];
   readonly services: readonly Service[];
   readonly files: readonly RenderedFile[];
+  readonly deferred: readonly Problem[];
 }
+
+/** Set by deferred-problems.ts. */
+export const deferredProblems = signal<readonly Problem[]>([]);
 
 export const problems = computed(() =>
   problemsOf({
@@ -47,6 +51,7 @@ export const problems = computed(() =>
     nodes: nodes.value,
     services: services.value,
     files: files.value,
+    deferred: deferredProblems.value,
   }),
 );
 
@@ -58,7 +63,7 @@ export const followFleet = shared(() => {
   };
 });
 
-const KINDS: readonly Kind[] = ['store', 'node', 'service', 'file'];
+const KINDS: readonly Kind[] = ['store', 'node', 'service', 'rollout', 'file'];
 
 export function problemsOf(facts: Facts): Problem[] {
   const found = [
@@ -66,6 +71,7 @@ export function problemsOf(facts: Facts): Problem[] {
     ...facts.nodes.flatMap((node) => nodeProblem(node) ?? []),
     ...facts.services.flatMap((service) => serviceProblem(service) ?? []),
     ...facts.files.flatMap((file) => fileProblem(file) ?? []),
+    ...facts.deferred,
   ];
   const rank = ({ level, kind }: Problem) => (level === 'bad' ? 0 : KINDS.length) + KINDS.indexOf(kind);
   return found.sort((a, b) => rank(a) - rank(b) || (a.since ?? 0) - (b.since ?? 0));
@@ -80,7 +86,7 @@ function told(plainText: string, withTime: string, values: Values, since: number
   };
 }
 
-const ended = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked: false }];
+export const ended = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked: false }];
 
 function storeProblems({ cluster: found }: Facts): Problem[] {
   if (found === undefined) return [];
@@ -303,11 +309,5 @@ function fileProblem(file: RenderedFile): Problem | undefined {
       : phrase(t('. The version from {before} is still active'), { before: moment(writtenAt) });
   return { ...common, level: 'bad', since, title, sentence: ended([...sentence, ...tail]), why: refusalOf(file) };
 }
-
-/** How many problems each kind has, for the bar. */
-export const counts = computed(() => {
-  const of = (kind: Kind) => problems.value.filter((problem) => problem.kind === kind).length;
-  return { store: of('store'), node: of('node'), service: of('service'), file: of('file') };
-});
 
 export const moreText = (n: number): string => count(n, '{n} more problem', '{n} more problems');

@@ -17,6 +17,8 @@ export const failures = new Mirror(PAGE);
 export const markers = new Mirror(PAGE);
 export const nodeRecords = new Mirror(PAGE);
 export const reads = new Mirror(PAGE);
+/** Subscriber reports and rollout records; rollouts.ts follows them. */
+export const subscribers = new Mirror(PAGE);
 
 export const followRecords = shared(() => {
   const stops = [

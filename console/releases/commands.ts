@@ -13,6 +13,8 @@ export const promoteCommands = (prefix: Bytes, force: boolean): Commands =>
 
 export const abortCommands = (prefix: Bytes): Commands => configCommands('abort', prefix);
 
+export const resumeCommands = (prefix: Bytes): Commands => configCommands('resume', prefix);
+
 export const rollbackCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
   configCommands('rollback', prefix, '--to', String(release), ...messageFlag(message), ...forceFlag(force));
 

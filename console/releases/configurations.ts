@@ -3,7 +3,7 @@ import { computed, signal } from '@preact/signals';
 import { canaryKey, configurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { ReleaseStatus } from '../../model/releases/reader.ts';
-import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
+import { PROGRAMS_PREFIX } from '../../model/releases/report.ts';
 import { parseState, type ReleasedState, type ReleaseState } from '../../model/releases/state.ts';
 import {
   groupReports,
@@ -13,6 +13,8 @@ import {
   type Subscriber,
 } from '../../model/releases/subscribers.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
+import { subscribers } from '../fleet/records.ts';
+import { followRollouts } from '../fleet/rollouts.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
@@ -24,17 +26,19 @@ import { followTemplates, mirror as templatesMirror } from '../store/templates.t
 const PAGE = 1000;
 
 export const configurationsMirror = new Mirror(PAGE);
-/** All reports except those of templates, which other screens share. */
+/** The reports of 0.2.0's applications. Other screens share those of subscribers and templates. */
 export const reportsMirror = new Mirror(PAGE);
 
 export const followConfigurations = shared(() => configurationsMirror.follow(listReadable(CONFIGURATIONS_PREFIX)));
 
 /** Reports that the user may not read are left out. */
 export const followReports = shared(() => {
-  const stopReports = reportsMirror.follow([SUBSCRIBERS_PREFIX, PROGRAMS_PREFIX].flatMap(listReadable));
+  const stopReports = reportsMirror.follow(listReadable(PROGRAMS_PREFIX));
+  const stopRollouts = followRollouts();
   const stopRenderers = listReadable(PUBLISHED_PREFIX).length > 0 ? followTemplates() : undefined;
   return () => {
     stopReports();
+    stopRollouts();
     stopRenderers?.();
   };
 });
@@ -71,10 +75,12 @@ const parsed = new WeakMap<Pair, InstanceReport | undefined>();
 
 const reportsByPrefix = computed(() =>
   groupReports(
-    [...reportsMirror.pairs.value.values(), ...templatesMirror.pairs.value.values()].flatMap((pair) => {
-      if (!parsed.has(pair)) parsed.set(pair, parseReport(pair));
-      return parsed.get(pair) ?? [];
-    }),
+    [subscribers, reportsMirror, templatesMirror]
+      .flatMap(({ pairs }) => [...pairs.value.values()])
+      .flatMap((pair) => {
+        if (!parsed.has(pair)) parsed.set(pair, parseReport(pair));
+        return parsed.get(pair) ?? [];
+      }),
   ),
 );
 

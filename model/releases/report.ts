@@ -3,9 +3,9 @@
  * be limited to one team. For publishers of 0.2.0, applications and templates also report all configurations in one key.
  */
 import { isObject, isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
+import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
 
-/** Followed by the configuration's prefix and the encoded instance name. A renderer adds `@` and its identity. */
-export const SUBSCRIBERS_PREFIX = '/_roster/subscribers/';
+export { SUBSCRIBERS_PREFIX };
 
 /** Followed by the instance name. The value is an {@link ApplicationReport} as JSON. */
 export const PROGRAMS_PREFIX = '/_roster/programs/';

@@ -9,7 +9,7 @@ const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
   { cluster },
   { plain },
-  { counts, problems },
+  { problems },
   { failures, markers, nodeRecords, reads },
   { mirror: registered, services },
   files,
@@ -115,7 +115,7 @@ it('counts the failing instances of a service that still works', () => {
 it('counts every failing service for the badge, also one that still has healthy instances', () => {
   const failing = instance({ state: 'failing' });
   store(registered, { '/catalog/geo/a': failing, '/catalog/web/a': failing, '/catalog/web/b': instance({ port: 81 }) });
-  expect(counts.value.service).toBe(2);
+  expect(problems.value).toMatchObject([{ kind: 'service' }, { kind: 'service' }]);
 });
 
 it('reports an unreachable node first, with the services that lost instances', () => {

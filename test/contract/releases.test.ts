@@ -251,7 +251,8 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
   const live = await load('releases/configurations');
   const { reader } = await load('releases/reader');
   const { isCanaryRejected } = await load('screens/releases/summary');
-  const mirrors = [live.configurationsMirror, live.reportsMirror, (await load('store/templates')).mirror];
+  const { subscribers: reports } = await load('fleet/records');
+  const mirrors = [live.configurationsMirror, live.reportsMirror, reports, (await load('store/templates')).mirror];
   onTestFinished(() => {
     for (const mirror of mirrors) {
       mirror.state.value = 'reading';

@@ -1,11 +1,13 @@
 import type { JSX } from 'preact';
 import { shell } from '../../../core/util/shell-words.ts';
+import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
 import { minUnreachableSeconds } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { describeStaleness } from '../../fleet/said.ts';
 import { Icon } from '../../parts/icon.tsx';
 import { createLookup } from '../../parts/lookup.ts';
+import { visible } from '../../store/bytes.ts';
 import { readLease } from '../../store/leases.ts';
 import { count, list, t } from '../../text/text.ts';
 
@@ -20,6 +22,7 @@ export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
       : []),
     ...(state === 'unknown' ? [t('No readable node record. Versions before 0.3.0 write none.')] : []),
     ...stale.map(describeStaleness),
+    ...findNodeProblems(node).map(({ subject, reason }) => visible(`${subject}: ${reason}.`)),
     ...(holds.length === 0
       ? []
       : [

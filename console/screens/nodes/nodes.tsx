@@ -1,6 +1,7 @@
 /** The nodes that run agents and renderers, those with problems first. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { isLoading } from '../../fleet/coverage.ts';
@@ -18,8 +19,8 @@ import './nodes.css';
 /** Rows that are drawn at once. */
 const ROWS = 100;
 
-const rank = ({ state, stale, holds }: NodeStatus): number =>
-  state === 'unreachable' ? 0 : stale.length + holds.length > 0 ? 1 : 2;
+const rank = (node: NodeStatus): number =>
+  node.state === 'unreachable' ? 0 : node.stale.length + node.holds.length + findNodeProblems(node).length > 0 ? 1 : 2;
 
 export function Screen(): JSX.Element {
   useEffect(followFleet, []);

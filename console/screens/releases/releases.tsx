@@ -24,6 +24,7 @@ import { Ask, type Question } from './ask.tsx';
 import { FirstRelease } from './first-release.tsx';
 import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
+import { Rollouts } from './rollouts.tsx';
 import { Runs } from './runs.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
 import { type Loaded, useEntries, useOrphans, useReleases } from './use-releases.ts';
@@ -36,7 +37,12 @@ export function Screen(): JSX.Element {
   const all = configurations.value;
   const prefix = route.value.chosen ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
   if (prefix !== undefined) return <Prefix key={prefix} prefix={prefix} />;
-  return <Frame>{isListed ? <None /> : null}</Frame>;
+  return (
+    <Frame>
+      {isListed ? <None /> : null}
+      <Rollouts prefix="" />
+    </Frame>
+  );
 }
 
 function Frame({ children }: { children: ComponentChildren }): JSX.Element {
@@ -60,7 +66,12 @@ function Prefix({ prefix }: { prefix: Bytes }): JSX.Element {
       </Frame>
     );
   const isKnown = status?.kind === 'unreleased' || configurationsMirror.state.value === 'failed';
-  return <Frame>{isKnown ? <None /> : null}</Frame>;
+  return (
+    <Frame>
+      {isKnown ? <None /> : null}
+      <Rollouts prefix={prefix} />
+    </Frame>
+  );
 }
 
 /** Nothing is released yet, or not at this address. */
@@ -168,6 +179,7 @@ function Configuration({
         />
         {error === undefined ? null : <Wrong what={t('Failed to load releases.')} error={error} />}
       </section>
+      <Rollouts prefix={prefix} />
       <Runs groups={groupSubscribers(state, subscribers)} />
       <div class="two rel">
         <section class="pad" aria-label={t('Releases')}>

@@ -39,7 +39,7 @@ export function isCanaryRejected(state: ReleasedState, subscribers: readonly Sub
 
 const NAMES_MAX = 4;
 
-export function formatNames(subscribers: readonly Subscriber[]): string {
+export function formatNames(subscribers: readonly Pick<Subscriber, 'name'>[]): string {
   const names = subscribers.slice(0, NAMES_MAX).map(({ name }) => name);
   const more = subscribers.length - names.length;
   return list(more === 0 ? names : [...names, t('{n} more', { n: more })]);

@@ -1,6 +1,7 @@
 /** Takes instances out of use and back into it, and changes their weight. Asks why, for others who see it later. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import type { Instance } from '../../fleet/services.ts';
 import { Confirm } from '../../parts/confirm.tsx';
@@ -19,6 +20,8 @@ export interface DecideProps {
   /** Of the service. */
   readonly name: string;
   readonly question: Question;
+  /** All instances of the service. */
+  readonly all: readonly Instance[];
   readonly onError: (error: unknown) => void;
   readonly onClose: () => void;
 }
@@ -26,7 +29,7 @@ export interface DecideProps {
 /** The node, or the address if that is not known. */
 export const placeOf = ({ node, address, id }: Instance): string => node ?? address ?? id;
 
-export function Decide({ name, question, onError, onClose }: DecideProps): JSX.Element {
+export function Decide({ name, question, all, onError, onClose }: DecideProps): JSX.Element {
   const { kind, instances } = question;
   const [decision, setDecision] = useState(question.state ?? 'draining');
   const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));
@@ -35,6 +38,7 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
     if (kind === 'weight') return { weight: weight.trim() === '' ? undefined : Number(weight) };
     return { state: kind === 'use' ? undefined : decision };
   };
+  const stopsTraffic = kind === 'stop' || change().weight === 0;
   const steps = () => instances.map(({ id }) => planOverride(`${name}/${id}`, change()));
   const run = async () => {
     for (const step of steps()) await take(step, reason.trim());
@@ -44,8 +48,8 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
       {...wordsOf(question, name, decision)}
       harmless={kind !== 'stop'}
       commands={() => {
-        const all = steps().map((step) => stepCommands(step, reason.trim()));
-        const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => all.map((each) => each[pick]).join('\n');
+        const commands = steps().map((step) => stepCommands(step, reason.trim()));
+        const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => commands.map((each) => each[pick]).join('\n');
         return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
       }}
       onConfirm={() => void run().then(() => onError(undefined), onError)}
@@ -68,6 +72,11 @@ export function Decide({ name, question, onError, onClose }: DecideProps): JSX.E
             onInput={(event) => setWeight(event.currentTarget.value)}
           />
         </label>
+      ) : null}
+      {stopsTraffic && removesLastHealthy(all, instances) ? (
+        <p class="warn named" role="alert">
+          {t('No healthy instance of {name} will remain in use.', { name })}
+        </p>
       ) : null}
       <label class="typed">
         {t('Reason')}

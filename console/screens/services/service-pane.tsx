@@ -60,7 +60,7 @@ export function ServicePane({ name, service }: { name: string; service: Service 
       <Happened name={name} past={past} />
       {service === undefined ? null : <About service={service} />}
       {question === undefined ? null : (
-        <Decide {...{ name, question }} onError={setError} onClose={() => ask(undefined)} />
+        <Decide {...{ name, question }} all={instances} onError={setError} onClose={() => ask(undefined)} />
       )}
     </section>
   );

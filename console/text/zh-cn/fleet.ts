@@ -2,6 +2,10 @@
 export const fleet: Readonly<Record<string, string>> = {
   '.': '。',
   Status: '状态',
+  '*The rollout of {name} is halted*': '*{name} 的滚动重启已中止*',
+  '*The rollout of {name} is halted* after {n} of {all} instances':
+    '*{name} 的滚动重启已中止*，{all} 个实例中已更新 {n} 个',
+  '*The agent on {name} has a problem* with {subject}': '*{name} 上的 Agent 出现问题*：{subject}',
   '{n} seconds': '{n} 秒',
   '{n} minutes': '{n} 分钟',
   '{n} hours': '{n} 小时',

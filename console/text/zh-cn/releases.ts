@@ -1,5 +1,12 @@
 /** The screen Releases, and what is published from other screens. */
 export const releases: Readonly<Record<string, string>> = {
+  Rollouts: '滚动重启',
+  'Rolling out {name}: {n} of {all} instances updated': '正在滚动重启 {name}：{all} 个实例中已更新 {n} 个',
+  '{name}: {n} of {all} instances healthy': '{name}：{all} 个实例中有 {n} 个健康',
+  'Restarting: {names}': '正在重启：{names}',
+  'Unhealthy: {names}': '不健康：{names}',
+  'Fix the change or roll it back. To continue despite the failure, run:':
+    '请修正或回滚此变更。如需忽略失败并继续，请运行：',
   Releases: '配置发布',
   'No.': '编号',
   Published: '发布时间',

@@ -1,5 +1,6 @@
 /** The screen Services. A part between two `*` is marked. */
 export const services: Readonly<Record<string, string>> = {
+  'No healthy instance of {name} will remain in use.': '{name} 将没有可接收流量的健康实例。',
   'No instances are registered.': '没有已注册的实例。',
   '{up} of {instances} available.': '{instances}中有 {up} 个可用。',
   'The only instance is healthy.': '唯一的实例状态健康。',

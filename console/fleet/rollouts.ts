@@ -1,0 +1,85 @@
+/** The rollout groups that the user may read, kept current. Not part of the first screen. */
+import { computed, effect, signal, untracked } from '@preact/signals';
+import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
+import type { Stamp } from '../../model/rollouts/change.ts';
+import { type HaltSource, withoutEndedHalts } from '../../model/rollouts/ended-halts.ts';
+import { type GroupProgress, summarizeRollouts } from '../../model/rollouts/progress.ts';
+import { fromText } from '../store/bytes.ts';
+import { readAll, readKey, readPrefix } from '../store/keys.ts';
+import { mayRead, mayReadKey } from '../store/permissions.ts';
+import { StoreError } from '../store/session.ts';
+import { shared } from '../store/shared.ts';
+import { PAGE, subscribers } from './records.ts';
+
+/** A halt can end without a change of its record, if no instance is running to remove it. */
+const RECHECK_MS = 5000;
+const LATEST = { limit: '1', keys_only: true, sort_target: 'MOD', sort_order: 'DESCEND' };
+
+const stored = computed(() => summarizeRollouts(subscribers.pairs.value.values()));
+const listHaltIds = (groups: readonly GroupProgress[]): string[] =>
+  groups.flatMap(({ halts }) => halts.flatMap(({ record }) => record?.id ?? []));
+const storedIds = computed(() => listHaltIds(stored.value).join());
+/** The stored halts that were checked last, and those of them that are in effect. */
+const checked = signal<{ readonly ids: string; readonly open: readonly string[] }>({ ids: '', open: [] });
+
+export const rollouts = computed((): readonly GroupProgress[] =>
+  stored.value.map((group) => ({
+    ...group,
+    halts: group.halts.filter(({ record }) => record === undefined || checked.value.open.includes(record.id)),
+  })),
+);
+
+export const areRolloutsKnown = computed(
+  () => subscribers.state.value !== 'reading' && checked.value.ids === storedIds.value,
+);
+
+export const followRollouts = shared(() => {
+  const stops = [subscribers.followReadable([SUBSCRIBERS_PREFIX]), effect(() => keepChecking(storedIds.value))];
+  return () => {
+    for (const stop of stops) stop();
+  };
+});
+
+function keepChecking(ids: string): () => void {
+  let isOver = false;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const check = async () => {
+    // A halt that cannot be checked stays visible.
+    const groups = await Promise.all(stored.value.map((group) => withoutEndedHalts(source, group).catch(() => group)));
+    if (isOver) return;
+    checked.value = { ids, open: listHaltIds(groups) };
+    if (ids !== '') timer = setTimeout(() => void check(), RECHECK_MS);
+  };
+  void untracked(check);
+  return () => {
+    isOver = true;
+    clearTimeout(timer);
+  };
+}
+
+async function readKeyRange(range: string, revision: number) {
+  const { pair } = await readKey(fromText(range), revision);
+  return { pairs: pair === undefined ? [] : [pair], count: Number(pair !== undefined) };
+}
+
+const isPrefix = (range: string): boolean => range.endsWith('/');
+
+const source: HaltSource = {
+  readValue: async (key) => (mayReadKey(key) ? (await readKey(key)).pair?.value : undefined),
+  async readStamps(ranges) {
+    const stamps: [string, Stamp][] = [];
+    for (const range of ranges.filter((each) => (isPrefix(each) ? mayRead : mayReadKey)(fromText(each)))) {
+      const { pairs, count } = await (isPrefix(range) ? readPrefix(fromText(range), LATEST) : readKeyRange(range, 0));
+      stamps.push([range, [pairs[0]?.modRevision ?? 0, count]]);
+    }
+    return Object.fromEntries(stamps);
+  },
+  async readRange(range, at) {
+    try {
+      return (await (isPrefix(range) ? readAll(fromText(range), PAGE, { at }) : readKeyRange(range, at))).pairs;
+    } catch (error) {
+      if (error instanceof StoreError && /compacted|future revision/.test(error.message)) return undefined;
+      throw error;
+    }
+  },
+};

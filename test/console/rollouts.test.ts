@@ -1,0 +1,111 @@
+/** Rollouts, agent problems and the last healthy instance, as the console shows them. Each test goes on after the last. */
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../client/client.ts';
+import { rosterctl } from '../ctl/run-ctl.ts';
+import { instanceKeys, type Keys, processKeys } from '../fleet/keys.ts';
+import { changeAt, haltKeys, memberKeys, turnKeys } from '../fleet/rollout-records.ts';
+import { findPeer } from '../support/peers.ts';
+import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { openTab, startChromium, type Tab } from './chromium.ts';
+
+const path = findPeer('chromium');
+const WEB = { prefix: '/config/web/', group: 'web' };
+const DB = { prefix: '/config/db/', group: 'db' };
+
+describe.skipIf(path === undefined)('the console', () => {
+  let store: RunningRoster;
+  let browser: Browser;
+  let client: Client;
+  let tab: Tab;
+  let page: Page;
+  const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;
+  const ctl = (...args: string[]) => rosterctl(['--endpoints', store.endpoint, ...args]);
+  const put = (keys: Keys) => Promise.all(Object.entries(keys).map(([key, value]) => client.put(key, value)));
+  const change = async (group: typeof WEB, value: string) =>
+    changeAt(group, (await client.put(`${group.prefix}pool`, value)).header!.revision);
+  const title = (name: string | RegExp) => page.getByRole('heading', { level: 1, name }).waitFor();
+  const shows = (text: string | RegExp) => page.getByRole('region', { name: 'Rollouts' }).getByText(text).waitFor();
+
+  beforeAll(async () => {
+    [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
+    client = new Client({ endpoints: [store.endpoint] });
+    tab = await openTab(browser, url('releases'));
+    page = tab.page;
+    await page.getByLabel('Display name').fill('ann');
+    await page.keyboard.press('Enter');
+  });
+  afterAll(async () => {
+    client?.close();
+    await browser?.close();
+    await store?.stop();
+  });
+
+  it('shows the progress of a rollout, and takes its records for neither instances nor configurations', async () => {
+    const values = await change(WEB, '20');
+    await ctl('config', 'publish', WEB.prefix, '-m', 'first');
+    await put({
+      ...memberKeys(WEB, 'web-1', { state: 'current' }),
+      ...memberKeys(WEB, 'web-2', { state: 'restarting' }),
+      ...memberKeys(WEB, 'web-3', { state: 'waiting' }),
+      ...turnKeys(WEB, 'web-2', values, true),
+    });
+    await shows('Rolling out web: 1 of 3 instances updated');
+    await shows('Restarting: web-2');
+    await title(/^Release 1 is stable/);
+    expect(await page.getByRole('region', { name: 'Instances by release' }).count()).toBe(0);
+    await page.getByRole('button', { name: WEB.prefix }).click();
+    expect(await page.locator('.prefixes a').allTextContents()).toEqual([WEB.prefix]);
+    await page.keyboard.press('Escape');
+  });
+
+  it('leads from the overview to a halt, with its cause and the resume command', async () => {
+    await page.goto(url('overview'));
+    await title('Cluster healthy');
+    await put({
+      ...memberKeys(WEB, 'web-2', { state: 'halted' }),
+      ...haltKeys(WEB, 'web-2', await change(WEB, 'none'), 'exited with <b>status 1</b>'),
+    });
+    await title('The rollout of web is halted after 1 of 3 instances.');
+    await page.getByText('web-2 exited with <b>status 1</b>.').waitFor();
+    await page.getByRole('link', { name: `View ${WEB.prefix}` }).click();
+    await shows('web-2 exited with <b>status 1</b>.');
+    await shows(`rosterctl --endpoints ${store.endpoint} config resume ${WEB.prefix}`);
+  });
+
+  it('shows an abandoned turn of a prefix without releases', async () => {
+    await put(turnKeys(DB, 'db-1', await change(DB, 'none'), false));
+    await page.goto(url(`releases/${DB.prefix}`));
+    await title(`${DB.prefix} has no releases`);
+    await shows('db-1 disappeared during its restart.');
+    expect(await page.getByText('The rollout of web').count()).toBe(0);
+  });
+
+  it('omits halts that were resumed or replaced, although no instance has removed their records', async () => {
+    await page.goto(url('overview'));
+    await title(/is halted/);
+    expect(await ctl('config', 'resume', DB.prefix)).toMatchObject({ code: 0 });
+    await change(WEB, '30');
+    await title('Cluster healthy');
+  });
+
+  it('lists agent problems on the overview and with their node', async () => {
+    await put(processKeys('app-1', { problems: [{ subject: 'web.toml', reason: 'the file is empty', services: [] }] }));
+    await title('The agent on app-1 has a problem with web.toml.');
+    await page.getByRole('link', { name: 'View app-1' }).click();
+    await page.getByRole('row', { name: /app-1 .*web.toml: the file is empty/ }).waitFor();
+  });
+
+  it('warns before draining the last healthy instance', async () => {
+    await put({ ...instanceKeys('shop', 'app-1'), ...instanceKeys('shop', 'app-2', { ip: '10.0.0.2' }) });
+    await page.goto(url('services/shop'));
+    const dialog = page.getByRole('dialog');
+    const warning = dialog.getByText('No healthy instance of shop will remain in use.');
+    await page.getByRole('row', { name: 'app-1' }).getByRole('button', { name: 'Drain…' }).click();
+    await dialog.getByLabel('Reason').waitFor();
+    expect(await warning.count()).toBe(0);
+    await client.put('/_roster/overrides/shop/app-2:shop:80', '{"state":"draining"}');
+    await warning.waitFor();
+    expect(tab.faults).toEqual([]);
+  });
+});
