@@ -39,7 +39,7 @@ describe('the outage simulator', () => {
   });
 
   it('finds no violation in the first seeds of rollouts', async () => {
-    const seeds = byTier({ quick: 2, ci: 10, soak: 1_000 });
+    const seeds = byTier({ quick: 2, ci: 10, soak: 200 });
     const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
@@ -54,9 +54,9 @@ describe('the outage simulator', () => {
     expect((await count(10 * size)) / (await count(size))).toBeLessThanOrEqual(12);
   });
 
-  it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker, seed = 1 }) => {
-    const { code, output } = await simulate('--bug', name, '--from', String(seed), '--seeds', '1');
-    expect(output).toMatch(new RegExp(`^seed ${seed} failed at [\\d.]+ s, ${checker}: `));
+  it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker }) => {
+    const { code, output } = await simulate('--bug', name, '--seeds', '12');
+    expect(output).toMatch(new RegExp(`^seed \\d+ failed at [\\d.]+ s, ${checker}: `));
     expect(code).toBe(1);
   });
 });

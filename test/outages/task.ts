@@ -27,9 +27,8 @@ export interface Bug {
   /** Default: `outages`. */
   readonly scenario?: Scenario;
   readonly patches: readonly Patch[];
-  /** Faults that expose the bug with `seed`, which defaults to 1. */
+  /** Faults that expose the bug with one of the first seeds. */
   readonly faults: readonly string[];
-  readonly seed?: number;
   /** The check that must find it. */
   readonly checker: string;
 }

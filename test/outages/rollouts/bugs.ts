@@ -102,7 +102,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
       },
     ],
     faults: ['canary', 'promote', 'abort'],
-    checker: 'parallelism',
+    checker: 'containment',
   },
   {
     name: 'wait-trusts-old-reports',

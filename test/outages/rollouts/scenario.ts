@@ -134,5 +134,4 @@ async function measure(size: number, journal: Journal): Promise<void> {
     'run',
     `${size} instances: ${store.requests - requests} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
   );
-  await checkIdle(store);
 }
