@@ -11,7 +11,7 @@ import type { Service } from '../service.ts';
 import { readJson } from './body.ts';
 import { Refusal } from './refusal.ts';
 import type { Registration } from './registration.ts';
-import type { Registered, Registrations } from './registrations.ts';
+import { REGISTRATIONS_MAX, type Registered, type Registrations } from './registrations.ts';
 
 /** Limit on the text of a reported status, in characters. */
 export const OUTPUT_CHARS_MAX = 4_096;
@@ -22,6 +22,8 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
   const app = new Hono();
   /** 202 means that the store does not have the change yet. The agent keeps trying. */
   const settled = async (name: string): Promise<200 | 202> => ((await agent.flush(STORE_WAIT_MS, name)) ? 200 : 202);
+  /** The deregistrations that no caller has seen confirmed, oldest first. */
+  const unconfirmed = new Set<string>();
 
   app.on(['POST', 'PUT'], '/services', async (context) => {
     const body = await readJson(context);
@@ -44,8 +46,13 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     const service = `${name}/${id}`;
     const registered = registrations.get(service)?.service;
     if (registered !== undefined && isFromFile(registered)) throw notRemovable(registered);
-    await deregister(service, agent, registrations);
-    return context.text('ok\n', await settled(name));
+    const isRetry = unconfirmed.has(service) && registered === undefined && !agent.services().has(service);
+    if (!isRetry) await deregister(service, agent, registrations);
+    unconfirmed.add(service);
+    if (unconfirmed.size > REGISTRATIONS_MAX) unconfirmed.delete(unconfirmed.values().next().value!);
+    const status = await settled(name);
+    if (status === 200) unconfirmed.delete(service);
+    return context.text('ok\n', status);
   });
   app.put('/services/:name/:id/:word{pass|warn|fail}', async (context, next) => {
     const { name, id, word } = context.req.param();

@@ -102,7 +102,7 @@ export class TrackedCheck {
   report(status: CheckStatus, output: string): void {
     if (!this.hasTtl) return;
     this.#heartbeats.beat(fullName(this.#options.service), status === 'critical' ? output || REPORTED_FAILURE : '');
-    this.#record(status, output);
+    this.#record(status, output, true);
   }
 
   /** A redefined check keeps its status until its first result, as in Consul. */
@@ -161,10 +161,10 @@ export class TrackedCheck {
     this.#publishedOutput = safeText(output);
   }
 
-  #record(result: CheckStatus, output: string): void {
+  #record(result: CheckStatus, output: string, isReported = false): void {
     const [status, publishedOutput] = [this.status, this.#publishedOutput];
     const hasFailed = result === 'critical';
-    if (this.#verdict.count(!hasFailed) && hasFailed) this.#criticalSinceMs = performance.now();
+    if (this.#verdict.count(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
     if (!hasFailed) this.#warned = result === 'warning';
     this.#failures = hasFailed ? this.#failures + 1 : 0;
     this.#results++;

@@ -48,6 +48,11 @@ export class CheckWarning extends Error {
   override name = 'CheckWarning';
 }
 
+/** A failure that the service has reported itself, so no additional probe needs to confirm it. */
+export class ReportedFailure extends Error {
+  override name = 'ReportedFailure';
+}
+
 export interface Check {
   readonly probe: Probe;
   /** Time from the start of one probe to the start of the next. */
@@ -114,8 +119,9 @@ export class Verdict {
   }
 
   /** Counts one result. Returns true if it changed or confirmed the health. */
-  count(passed: boolean): boolean {
-    if (this.#isUnconfirmed) {
+  count(passed: boolean, isReported = false): boolean {
+    if (this.#isUnconfirmed || (isReported && !passed && this.health === 'up')) {
+      this.#streak = 0;
       this.restore(passed ? 'up' : 'failing');
       return true;
     }

@@ -1,6 +1,6 @@
 /** Stores the heartbeats of services that report their own health. A service without a recent heartbeat fails. */
 import { monotonicMs } from '../../lib/host/boot.ts';
-import type { Heartbeat, Probe } from './check.ts';
+import { type Heartbeat, type Probe, ReportedFailure } from './check.ts';
 
 /** Limit on the services whose last heartbeat is kept. The oldest heartbeat is dropped first. */
 export const HEARTBEATS_MAX = 10_000;
@@ -30,7 +30,7 @@ export class Heartbeats {
         if (initiallyUp) first ??= { atMs: monotonicMs(), failure: '' };
         const last = this.#last.get(service) ?? first;
         if (last === undefined) throw new Error(NO_HEARTBEAT);
-        if (last.failure !== '') throw new Error(last.failure);
+        if (last.failure !== '') throw new ReportedFailure(last.failure);
         if (monotonicMs() - last.atMs > ttlMs) throw new Error(`no heartbeat for ${ttlMs} ms`);
       },
       onNews: (listener) => this.listen(service, listener),

@@ -1,6 +1,14 @@
 /** Runs one check until it is closed: the first probe at once, and never two at the same time. */
 import { findLocalError } from '../../lib/host/local-errors.ts';
-import { type Check, type CheckFailure, type CheckState, CheckWarning, type Health, Verdict } from './check.ts';
+import {
+  type Check,
+  type CheckFailure,
+  type CheckState,
+  CheckWarning,
+  type Health,
+  ReportedFailure,
+  Verdict,
+} from './check.ts';
 
 /** Random share by which each pause is shortened or extended, so that the checks of a host do not run in step. */
 const JITTER = 0.1;
@@ -129,10 +137,12 @@ export class RunningCheck {
     this.#isOutdated = false;
     let reason = '';
     let localError: string | undefined;
+    let isReported = false;
     try {
       await probe.run(timeoutMs, this.#closing.signal);
     } catch (error) {
       localError = findLocalError(error);
+      isReported = error instanceof ReportedFailure;
       if (!(error instanceof CheckWarning))
         reason = error instanceof Error ? error.message || error.name : String(error);
     }
@@ -141,7 +151,7 @@ export class RunningCheck {
     if (this.#closing.signal.aborted) return;
     if (this.#isOutdated) return this.#probeSoon();
     this.#localError = localError;
-    if (localError === undefined) this.#count(reason);
+    if (localError === undefined) this.#count(reason, isReported);
     else this.#onLocalError?.(localError);
     if (this.#again) {
       void this.#probe();
@@ -153,12 +163,12 @@ export class RunningCheck {
   }
 
   /** `reason` is empty if the probe has passed. */
-  #count(reason: string): void {
+  #count(reason: string, isReported: boolean): void {
     const { probe, graceMs } = this.#check;
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
     const counts = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
-    if (counts && this.#verdict.count(reason === '')) {
+    if (counts && this.#verdict.count(reason === '', isReported)) {
       const check = probe.title ?? probe.text;
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
       this.#onChange();

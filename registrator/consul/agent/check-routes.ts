@@ -106,5 +106,6 @@ async function report(
   if (!check.hasTtl) throw new Refusal(500, `CheckID ${JSON.stringify(id)} does not have associated TTL`);
   const before = check.status;
   check.report(status, output.slice(0, OUTPUT_CHARS_MAX));
-  if (check.status !== before) await waitForStore(agent);
+  // A repeated failure may be the retry of one that is still pending.
+  if (check.status !== before || status === 'critical') await waitForStore(agent);
 }
