@@ -1,6 +1,7 @@
 /** Parses definition files in TOML, YAML, JSON and HCL, and finds the services in them. */
 
 import { checkHoldAttribute } from '../../client/holds/hold-attribute.ts';
+import { similarNames } from '../../core/util/similar-names.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { formatOf, SUFFIXES } from '../../lib/formats/format-of.ts';
 import { parseHcl } from '../../lib/formats/hcl.ts';
@@ -23,12 +24,15 @@ export const isDefinitionFile = (name: string): boolean => isHcl(name) || format
 /** A write to a full disk leaves such a file, so it does not mean that its services are gone. */
 export const isEmpty = (text: string): boolean => text.trim() === '';
 export const EMPTY_FILE = 'the file is empty; restore it, or delete it to deregister its services';
+export const NO_DEFINITIONS = 'the file defines no services; restore it, or delete it to deregister its services';
 
 export interface Definitions {
   /** Set for a file in Consul's format, which has no native `services`. */
   readonly consul?: ConsulFile;
   /** The file could be in either format. */
   readonly isAmbiguous?: boolean;
+  /** The file has only comments, or an empty list of definitions. */
+  readonly isCleared?: boolean;
   /** The fields that have no effect. */
   readonly warnings: readonly string[];
   readonly services: readonly ServiceDefinition[];
@@ -46,11 +50,42 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   const documents = parseText(fileName, text);
   const [data = {}] = documents;
   const detected = formatOf(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
-  if ((detected ?? fallback) === 'native') return { ...readNative(documents), isAmbiguous: detected === undefined };
+  const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
+  if ((detected ?? fallback) === 'native')
+    return { ...readNative(documents), isAmbiguous: detected === undefined, isCleared };
   const { consul, faults } = readConsulFile(data);
   checkCount(consul.services);
   const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));
-  return { services: [], written: [], consul, faults, warnings: [...describeSettings(consul.settings), ...warnings] };
+  return {
+    services: [],
+    written: [],
+    consul,
+    isCleared,
+    faults: [...faults, ...findMisspelledBlocks(consul.settings)],
+    warnings: [...describeSettings(consul.settings), ...warnings],
+  };
+}
+
+const DEFINITION_FIELDS = ['service', 'services', 'check', 'checks'];
+
+/** For a text that has been parsed, so that only the comments of its format can occur. */
+function hasOnlyComments(text: string): boolean {
+  return !isEmpty(text) && isEmpty(text.replace(/(?:#|\/\/).*|\/\*[\s\S]*?(?:\*\/|$)/g, ''));
+}
+
+function hasEmptyList(data: unknown): boolean {
+  if (Array.isArray(data)) return data.length === 0;
+  return Object.entries(data ?? {}).some(
+    ([name, value]) => DEFINITION_FIELDS.includes(name.toLowerCase()) && Array.isArray(value) && value.length === 0,
+  );
+}
+
+/** Any other field of a Consul file is a setting, so a misspelled block would lose its definition unnoticed. */
+function findMisspelledBlocks(settings: ConsulFile['settings']): string[] {
+  return Object.entries(settings).flatMap(([name, value]) => {
+    const [guess] = isObject(value) ? similarNames(name, DEFINITION_FIELDS) : [];
+    return guess === undefined ? [] : `(file): unknown block ${JSON.stringify(name)}; did you mean "${guess}"?`;
+  });
 }
 
 function checkAttributes(place: string, attrs: ServiceDefinition['attrs'] | null): string[] {

@@ -28,6 +28,10 @@ export class LastValid {
     return Object.hasOwn(saved, file) ? saved[file] : undefined;
   }
 
+  async listFiles(): Promise<string[]> {
+    return Object.keys(objectOf(await this.#load()));
+  }
+
   /** Replaces all documents. Resolves with false if the write failed. Calls must not overlap. */
   async save(documents: Iterable<readonly [file: string, document: unknown]>): Promise<boolean> {
     if (this.#path === undefined) return true;

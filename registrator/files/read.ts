@@ -1,5 +1,6 @@
 /** The steps that the agent and `validate` share. */
-import { readFile, stat } from 'node:fs/promises';
+import { readFile, readlink, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { decodeText } from '../../core/util/decode-text.ts';
 import type { FormContext } from '../api/registration.ts';
 import { fullName } from '../desired.ts';
@@ -17,6 +18,22 @@ export async function readDefinitionText(path: string): Promise<string> {
     throw new DefinitionError(`the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`);
   }
   return decodeText(await readFile(path));
+}
+
+/** The link to the current version of a Kubernetes ConfigMap or Secret volume. */
+const KUBERNETES_DATA = '..data';
+
+/**
+ * For a path that leads to no file: returns the target of the link at that path, or undefined if the file was removed.
+ * Kubernetes removes a file from its volume first, and the link to the file later.
+ */
+export async function findBrokenLink(path: string): Promise<string | undefined> {
+  const target = await readlink(path).catch(() => undefined);
+  if (target === undefined || dirname(target) !== KUBERNETES_DATA) return target;
+  return stat(join(dirname(path), KUBERNETES_DATA)).then(
+    () => undefined,
+    () => target,
+  );
 }
 
 /** Returns the services of a native file, without their checks. @throws DefinitionError */

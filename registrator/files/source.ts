@@ -24,11 +24,12 @@ import {
   EMPTY_FILE,
   isDefinitionFile,
   isEmpty,
+  NO_DEFINITIONS,
   parseDefinitions,
   readNative,
 } from './format.ts';
 import { keepPrevious, LastValid, salvage } from './last-valid.ts';
-import { FILES_MAX, readDefinitionText, resolveDefinitions } from './read.ts';
+import { FILES_MAX, findBrokenLink, readDefinitionText, resolveDefinitions } from './read.ts';
 
 /**
  * Editors write in steps, so a file is read only when it is this old, and its services are removed only when it has
@@ -42,6 +43,7 @@ const RESCAN_MS = 10_000;
 /** Interval of scans without a watcher, if the user's limit on inotify instances or watches is reached. */
 const RESCAN_ALONE_MS = 1_000;
 const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
+const NOT_A_FILE = 'not a regular file; restore the file, or delete this path to deregister its services';
 
 export interface FileSourceOptions {
   folder: string;
@@ -65,7 +67,8 @@ interface KnownFile {
   written: readonly unknown[];
   consul?: ConsulFile | undefined;
   faults: readonly string[];
-  isEmpty?: boolean;
+  /** Why the file looks truncated, if it has no known services. */
+  suspicion?: string | undefined;
   goneSinceMs: number | undefined;
 }
 
@@ -116,7 +119,7 @@ export class FileSource implements Source {
 
   /** Includes empty files without known services, because an earlier agent process may have registered some. */
   get problems(): ReportedProblem[] {
-    return this.#listProblems((file) => (file.isEmpty ? [EMPTY_FILE] : file.faults));
+    return this.#listProblems((file) => (file.suspicion === undefined ? file.faults : [file.suspicion]));
   }
 
   #listProblems(getReasons: (file: KnownFile) => readonly string[]): ReportedProblem[] {
@@ -205,6 +208,7 @@ export class FileSource implements Source {
     const isForced = reloads.length > 0;
     const names = await this.#list();
     if (names !== undefined) await this.#read(names, isForced);
+    else if (!this.#ready) await this.#restoreFolder();
     for (const resolve of reloads) resolve();
   }
 
@@ -224,6 +228,27 @@ export class FileSource implements Source {
     if (this.#ready) return;
     this.#ready = true;
     void this.#options.consul.decided().then(() => this.#sink?.ready());
+  }
+
+  /** Registers the last valid definitions of a directory that this process has never been able to read. */
+  async #restoreFolder(): Promise<void> {
+    const saved = await Promise.all(Object.values(this.#lastValid).map((each) => each.listFiles()));
+    for (const path of saved.flat()) {
+      const name = basename(path);
+      const file = this.#files.get(name) ?? createKnownFile();
+      if (path !== join(this.#options.folder, name) || file.stamp === this.#unreadStamp) continue;
+      file.stamp = this.#unreadStamp;
+      this.#files.set(name, file);
+      await this.#restore(path, file);
+      if (this.#closed) return;
+      this.#sink?.set(this.#group(name), file.services, false);
+    }
+    if (this.#isDirty && [...this.#files.values()].some(({ consul }) => consul)) await this.#applyConsulFiles();
+  }
+
+  /** The stamp of a file that could not be read. It matches no version of the file. */
+  get #unreadStamp(): string {
+    return `unread/${this.#options.ip()}`;
   }
 
   async #applyConsulFiles(): Promise<void> {
@@ -292,16 +317,23 @@ export class FileSource implements Source {
   async #look(name: string, ip: string | undefined, isForced: boolean): Promise<boolean> {
     const path = join(this.#options.folder, name);
     const known = this.#files.get(name);
-    const file: KnownFile = known ?? { stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined };
+    const file = known ?? createKnownFile();
     let stats: Stats;
     try {
       stats = await stat(path);
     } catch (error) {
-      // The next scan handles a file that has been removed since the listing.
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') await this.#keep(name, file, error);
+      const isAbsent = (error as NodeJS.ErrnoException).code === 'ENOENT';
+      const target = isAbsent ? await findBrokenLink(path) : undefined;
+      if (isAbsent && target === undefined) return known === undefined || this.#missing(name, known, isForced);
+      const reason = `the link's target ${target} does not exist; restore it, or delete the link to deregister its services`;
+      await this.#keep(name, file, isAbsent ? reason : messageOf(error));
       return true;
     }
-    if (!stats.isFile()) return true;
+    if (!stats.isFile()) {
+      // Docker creates a directory in place of a bind-mounted file that is missing.
+      if (await this.#hadDefinitions(path, file)) await this.#keep(name, file, NOT_A_FILE);
+      return true;
+    }
     const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}/${ip}`;
     file.goneSinceMs = undefined;
     if (file.stamp === stamp && !isForced) return true;
@@ -318,38 +350,46 @@ export class FileSource implements Source {
       const found = parseDefinitions(name, text, this.#options.dialect ?? defaultDialect(this.#options.folder));
       if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
-      if (found.faults.length > 0 || isEmpty(text)) await this.#restore(path, file);
-      if (isEmpty(text) && countDefinitions(file) + file.written.length > 0) throw new DefinitionError(EMPTY_FILE);
+      if (found.faults.length > 0) await this.#restore(path, file);
+      const isBlank = countDefinitions(found) + found.faults.length === 0 && !found.isCleared;
+      const reason = isEmpty(text) ? EMPTY_FILE : NO_DEFINITIONS;
+      if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
       if (!this.#closed) this.#adopt(name, file, found);
-      file.isEmpty = isEmpty(text);
-      if (file.isEmpty) this.#log.warn({ file: path }, 'service file is empty');
+      // Consul's files may hold only settings.
+      file.suspicion = isEmpty(text) || (isBlank && found.consul === undefined) ? reason : undefined;
+      if (file.suspicion !== undefined) this.#log.warn({ file: path }, 'service file is empty');
       file.stamp = stamp;
     } catch (error) {
       if (mayGrow) return false;
-      await this.#keep(name, file, error, text);
+      await this.#keep(name, file, messageOf(error), text);
       if (!isSystemError(error)) file.stamp = stamp;
     }
     return true;
   }
 
   /** Keeps the previous services of a file that cannot be used at all, and has the next scan read it again. */
-  async #keep(name: string, file: KnownFile, error: unknown, text = ''): Promise<void> {
+  async #keep(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
     const path = join(this.#options.folder, name);
-    const reason = messageOf(error);
-    const isRepeated = isSystemError(error) && file.faults[0] === reason;
+    const isRepeated = file.stamp === this.#unreadStamp && file.faults[0] === reason;
     this.#files.set(name, file);
-    file.stamp = '';
+    file.stamp = this.#unreadStamp;
+    file.goneSinceMs = undefined;
     if (isRepeated) return;
     await this.#restore(path, file);
     file.consul ??= salvage(text);
     this.#isDirty ||= file.consul !== undefined;
     file.faults = [reason];
-    file.isEmpty = false;
+    file.suspicion = undefined;
     this.#log.error(
       { file: path, reason, kept: countDefinitions(file) },
       'invalid service file; keeping its existing registrations',
     );
     if (!this.#closed) this.#sink?.set(this.#group(name), file.services, false);
+  }
+
+  async #hadDefinitions(path: string, file: KnownFile): Promise<boolean> {
+    await this.#restore(path, file);
+    return countDefinitions(file) + file.written.length > 0;
   }
 
   /** Gives a file its last valid definitions, which may be from an earlier agent process. */
@@ -423,6 +463,8 @@ export class FileSource implements Source {
     );
   }
 }
+
+const createKnownFile = (): KnownFile => ({ stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined });
 
 /** Such an error, for example EMFILE or EACCES, can end without a change to the file. */
 const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;

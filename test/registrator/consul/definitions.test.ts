@@ -163,6 +163,7 @@ it('validate lists what will not work, without secrets', async () => {
   expect(await runValidate(directory, undefined, { write })).toBe(1);
   expect(output.split('\n')).toEqual([
     'a.hcl',
+    '  error: (file): unknown block "servce"; did you mean "service"?',
     '  warning: setting "datacenter" is not read from files; use --datacenter',
     expect.stringContaining('setting "encrypt"'),
     '  warning: setting "servce" is not supported',
@@ -172,7 +173,7 @@ it('validate lists what will not work, without secrets', async () => {
     '  error: service "db": one of its top-level checks is invalid',
     'd.hcl',
     expect.stringContaining('error: check[0]: udp: is not supported'),
-    '4 files, 1 valid service, 2 errors, 4 warnings',
+    '4 files, 1 valid service, 3 errors, 4 warnings',
     '',
   ]);
   expect(output).not.toContain('secret');
