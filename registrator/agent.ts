@@ -38,6 +38,7 @@ import type { Service, ServiceChange } from './service.ts';
 import type { Sink, Source, SourceContext } from './source.ts';
 import { AgentMemory } from './state/agent-memory.ts';
 import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
+import { keepAddress } from './state/saved-address.ts';
 import { StateFile } from './state/state-file.ts';
 import { entriesOf, faultReporter } from './write/entries.ts';
 import { EtcdRegistry, type StoreClient } from './write/etcd-registry.ts';
@@ -261,7 +262,9 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
   let counts: Record<string, number> | undefined;
   // The instances of a replica are on other nodes, and are not lost with it.
   if (!isReplica) parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
-  parts.reporter?.addSources({ problems: () => gathered.problems() });
+  parts.reporter?.addSources({
+    problems: () => [...(isReplica ? [] : findSharedNodeId(writer.status)), ...gathered.problems()],
+  });
   const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
   const node = new LocalNode(options.hostname, fixed, () => ownAddress(options));
   node.setChecks(state.hostChecks);
@@ -326,6 +329,11 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
   };
 }
 
+function findSharedNodeId({ contested: services = [] }: WriteStatus): ReportedProblem[] {
+  const reason = 'another running agent registers the same instances under this node ID; give each a unique --hostname';
+  return services.length === 0 ? [] : [{ subject: 'node ID', reason, services }];
+}
+
 function countByName(services: Iterable<Service>): Record<string, number> {
   return Object.fromEntries([...groupBy(services, ({ name }) => name)].map(([name, { length }]) => [name, length]));
 }
@@ -366,10 +374,10 @@ export function gatherServices(
     onChange();
   };
   const state = new DesiredState(log, onStateChange, guard, damper);
-  const memory: AgentMemory | undefined =
-    stateDir === undefined
-      ? undefined
-      : new AgentMemory(new StateFile(stateDir, log), ttlSeconds * 1_000, { state, guard });
+  const stateFile = stateDir === undefined ? undefined : new StateFile(stateDir, log);
+  const memory: AgentMemory | undefined = stateFile && new AgentMemory(stateFile, ttlSeconds * 1_000, { state, guard });
+  const saveAddress =
+    stateDir === undefined ? undefined : keepAddress(stateDir, options.address ?? HOST_RULES, hostNetwork);
   const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
   // The application has usually been restarted meanwhile, so the last result may be about its predecessor.
   state.onResume = (isResumed) => monitor.recheck(isResumed);
@@ -410,8 +418,15 @@ export function gatherServices(
     const previous = ip;
     ip = ownAddress(options);
     if (ip !== previous) log.warn({ previous, ip }, "the host's address has changed");
+    saveAddress?.();
     for (const source of sources) source.readdress?.();
   });
+  // Any of the services may have been in maintenance.
+  const findLostState = (): ReportedProblem[] =>
+    (stateFile?.problems ?? []).map((each) => ({
+      ...each,
+      services: Object.keys(countByName(state.services().values())),
+    }));
   return {
     state,
     heartbeats,
@@ -426,9 +441,11 @@ export function gatherServices(
     },
     definitionErrors: () => sources.flatMap(({ errors = [] }) => errors),
     problems: () =>
-      [...findDepartedAddresses(state), ...[monitor, ...sources].flatMap(({ problems = [] }) => problems)].map(
-        ({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services }),
-      ),
+      [
+        ...findDepartedAddresses(state),
+        ...findLostState(),
+        ...[monitor, ...sources].flatMap(({ problems = [] }) => problems),
+      ].map(({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services })),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {
       unwatch();

@@ -2,6 +2,7 @@
  * Tracks the addresses of this host. The best address changes when it leaves the host, but not when the default route
  * moves to another interface, as it does when a VPN connects.
  */
+import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { type DefaultRoute, defaultRoutes } from '../../client/discovery/default-routes.ts';
 import {
@@ -45,6 +46,20 @@ export class HostNetwork {
     }
     this.#update(state);
     return this.#addresses;
+  }
+
+  /** The best address, if a default route has ever made it so. Any other is only a stopgap. */
+  get routedIp(): string | undefined {
+    const [best] = this.addresses();
+    return this.#currentRoutes.length === 0 ? undefined : best?.ip;
+  }
+
+  /** Continues with the {@link routedIp} of an earlier process, if the host still has that address. */
+  resume(ip: string): void {
+    const address = this.addresses().find((each) => each.ip === ip);
+    if (address === undefined) return;
+    this.#homeRoutes = [{ interface: address.interface, family: isIPv4(ip) ? 4 : 6, metric: 0 }];
+    this.#addresses = [address, ...this.#addresses.filter((each) => each !== address)];
   }
 
   /** The addresses that have left the host, but are still listed because it has no replacement. */

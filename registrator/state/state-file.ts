@@ -1,5 +1,5 @@
 /** Reads and writes the agent's state file. A failure causes one warning and never stops the agent. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -13,6 +13,8 @@ import { replaceFile } from './replace-file.ts';
 /** Has no `.json` suffix, because agents read every such file in the directory as a registration. */
 export const STATE_FILE = 'agent-state';
 const FORMAT = 1;
+const CORRUPT = 'the file is corrupt or has an unknown format';
+const LOST = 'maintenance mode was lost; enable it again where needed';
 
 export interface AgentState {
   /** Reasons by `<name>/<id>`. */
@@ -54,10 +56,24 @@ export class StateFile {
   /** The state that is on disk, as JSON; undefined if unknown. */
   #stored: string | undefined;
   #hasWarned = false;
+  /** Why the file could be neither loaded nor set aside. */
+  #loadError: string | undefined;
 
   constructor(directory: string, log: Logger) {
     this.#path = join(directory, STATE_FILE);
     this.#log = log;
+  }
+
+  /** A corrupt file is reported until an operator deletes it, because only they know what was in maintenance. */
+  get problems(): { subject: string; reason: string }[] {
+    if (this.#loadError !== undefined)
+      return [{ subject: this.#path, reason: `${this.#loadError}; ${LOST}, then fix the file and restart` }];
+    if (!existsSync(this.#corruptPath)) return [];
+    return [{ subject: this.#corruptPath, reason: `${CORRUPT}; ${LOST}, then delete the file` }];
+  }
+
+  get #corruptPath(): string {
+    return `${this.#path}.corrupt`;
   }
 
   /** Returns only the maintenance if the host has rebooted since the state was saved. */
@@ -74,8 +90,10 @@ export class StateFile {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'ENOENT') this.#stored = JSON.stringify(EMPTY_STATE);
       else {
+        const reason = code === undefined ? CORRUPT : messageOf(error);
+        if (code !== undefined || !this.#setAside()) this.#loadError = reason;
         this.#warn(
-          code === undefined ? 'the file is corrupt or has an unknown format' : messageOf(error),
+          reason,
           'cannot read the state file; health checks start over, and maintenance mode must be enabled again',
         );
       }
@@ -102,6 +120,15 @@ export class StateFile {
     this.#stored = text;
     this.#hasWarned = false;
     return true;
+  }
+
+  #setAside(): boolean {
+    try {
+      renameSync(this.#path, this.#corruptPath);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   #warn(reason: string, message: string): void {

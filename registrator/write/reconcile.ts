@@ -165,6 +165,7 @@ export class Reconciler implements Writer {
     return {
       trouble: this.#trouble,
       denials: this.#permissions.services.denials,
+      contested: this.#rivals.contested,
       transactions: this.#transactions.count,
       keys,
       leases: this.#leases.live.length,
@@ -385,7 +386,7 @@ export class Reconciler implements Writer {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // The record of the previous run stays until the checks have a result.
       if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;
-      this.#rivals.add(write.holder, write.key);
+      this.#rivals.add(write.holder, write.key, desired.get(write.key)?.service);
       return true;
     });
   }

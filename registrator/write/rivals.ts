@@ -5,6 +5,7 @@
 import type { CallOptions } from '../../client/api.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import type { Service } from '../service.ts';
 import type { Registry } from './registry.ts';
 
 /** Limit on the leases that are watched. One is enough to notice another agent. */
@@ -12,12 +13,21 @@ export const RIVALS_MAX = 10;
 /** A lease that ends this much later than at first has been renewed. TTLs are reported in whole seconds. */
 const RENEWED_MS = 2_000;
 
+interface Rival {
+  /** A key that was taken over from the lease. */
+  readonly key: string;
+  /** The services of such keys with this node's ID in their own. Other IDs may move between nodes. */
+  readonly services: Set<string>;
+  /** When the lease would end without a renewal, in milliseconds since 1970. */
+  endsAtMs: number;
+  isAlive: boolean;
+}
+
 export class Rivals {
   readonly #registry: Registry;
   readonly #hostname: string;
   readonly #log: Logger;
-  /** When each lease would end without a renewal, in milliseconds since 1970, and a key that was taken over from it. */
-  readonly #leases = new Map<bigint, { readonly key: string; endsAtMs: number }>();
+  readonly #leases = new Map<bigint, Rival>();
 
   constructor(registry: Registry, hostname: string, log: Logger) {
     this.#registry = registry;
@@ -25,9 +35,16 @@ export class Rivals {
     this.#log = log;
   }
 
+  /** The names of the services that another running agent has registered under this node ID. */
+  get contested(): string[] {
+    return [...new Set([...this.#leases.values()].flatMap(({ isAlive, services }) => (isAlive ? [...services] : [])))];
+  }
+
   /** Records that `key` was taken over from the lease of an unknown agent. */
-  add(lease: bigint, key: string): void {
-    if (this.#leases.size < RIVALS_MAX && !this.#leases.has(lease)) this.#leases.set(lease, { key, endsAtMs: 0 });
+  add(lease: bigint, key: string, service: Service | undefined): void {
+    if (this.#leases.size < RIVALS_MAX && !this.#leases.has(lease))
+      this.#leases.set(lease, { key, services: new Set(), endsAtMs: 0, isAlive: false });
+    if (service?.id.startsWith(`${this.#hostname}:`)) this.#leases.get(lease)?.services.add(service.name);
   }
 
   /** Called periodically. Warns once for each lease that is still renewed. */
@@ -42,8 +59,9 @@ export class Rivals {
       const endsAtMs = Date.now() + (restMs ?? 0);
       if (restMs === undefined) this.#leases.delete(lease);
       else if (rival.endsAtMs === 0) rival.endsAtMs = endsAtMs;
-      else if (endsAtMs > rival.endsAtMs + RENEWED_MS) {
-        this.#leases.delete(lease);
+      else if (!rival.isAlive && endsAtMs > rival.endsAtMs + RENEWED_MS) {
+        rival.isAlive = true;
+        if (rival.services.size === 0) this.#leases.delete(lease);
         this.#log.warn(
           { key: rival.key, nodeId: this.#hostname, lease: lease.toString(16) },
           'another running agent is registering the same service names and IDs; give each agent a unique --hostname',

@@ -11,6 +11,8 @@ export interface WriteStatus {
   trouble: string;
   /** Why the store denies single services, by name. The others are not affected. */
   denials: ReadonlyMap<string, string>;
+  /** The names of the services that another running agent registers under the same node ID. */
+  contested?: readonly string[];
   transactions: number;
   keys: number;
   leases: number;

@@ -1,6 +1,11 @@
+import { mkdtempSync, rmSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
-import { expect, it } from 'vitest';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { HostNetwork, type NetworkState } from '../../registrator/address/host-network.ts';
+import { parseAddressRules } from '../../registrator/address/rules.ts';
+import { keepAddress } from '../../registrator/state/saved-address.ts';
 
 /** Reads `eth0=10.0.0.2,fd00::2 tun0=10.8.0.2 via tun0/4 eth0/6`. */
 function parseState(text: string): NetworkState {
@@ -74,4 +79,21 @@ it.each<[string, string[][]]>([
     return network.departed.includes(ip) ? `${ip} departed` : ip;
   });
   expect(chosen).toEqual(steps.map(([, expected]) => expected));
+});
+
+it('keeps the address across restarts, until it leaves the host or the rules change', () => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'roster-address-'));
+  onTestFinished(() => rmSync(stateDir, { recursive: true }));
+  const restart = (state: string, rules = 'host'): string => {
+    const network = new HostNetwork(() => parseState(state));
+    keepAddress(stateDir, parseAddressRules(rules), network);
+    return network.addresses()[0]!.ip;
+  };
+  const both = 'eth0=10.0.0.2 eth1=10.1.0.2';
+  expect(restart(both)).toBe('10.0.0.2');
+  expect(restart(`${both} via eth1`)).toBe('10.1.0.2');
+  expect(restart(`${both} via eth0`)).toBe('10.1.0.2');
+  expect(restart('eth0=10.0.0.2 eth1=10.1.0.9,10.1.0.2 via eth0')).toBe('10.1.0.2');
+  expect(restart('eth0=10.0.0.2 eth1=10.1.0.9 via eth0')).toBe('10.0.0.2');
+  expect(restart(`${both} via eth1`, 'cidr:10.0.0.0/8')).toBe('10.1.0.2');
 });
