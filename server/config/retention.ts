@@ -38,3 +38,6 @@ function durationOf(text: string, flag: string): number {
     `error parsing CompactionRetention: --${flag} ${JSON.stringify(text)} must be a number of hours, or a duration such as 30m`,
   );
 }
+
+/** In seconds or revisions, according to the label `mode`; 0 if all history is kept. `roster join` reads it. */
+export const RETENTION_METRIC = 'roster_auto_compaction_retention';

@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../client/client.ts';
 import { runInit } from '../../server/programs/init/command.ts';
 import { runJoin } from '../../server/programs/join/command.ts';
+import { findLongest } from '../../server/programs/join/retention.ts';
 import { SettingsFile } from '../../server/programs/setup/settings-file.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startRosterCommand } from '../packaging/program.ts';
@@ -22,12 +23,14 @@ async function createHost(name: string) {
     `--client-port=${port}`,
     `--peer-port=${await freePort()}`,
   ];
+  const lines: string[] = [];
   return {
     file,
     dataDir,
     port,
     init: (...args: string[]) => runInit(['member', ...flags, ...args]),
-    join: (...args: string[]) => runJoin([...flags, ...args], {}, () => {}),
+    lines,
+    join: (...args: string[]) => runJoin([...flags, ...args], {}, (line) => lines.push(line)),
     start(env = {}) {
       const member = startRosterCommand(['serve', '--env-file', file], env);
       onTestFinished(() => member.end('SIGKILL'));
@@ -78,6 +81,28 @@ async function interrupt(count: number, action: () => Promise<void>): Promise<bo
 }
 
 describe('roster join', () => {
+  it.for([
+    [[], ['0', undefined], 'unlimited'],
+    [['--auto-compaction-retention=720'], ['720h', undefined], '720h'],
+    [['--auto-compaction-mode=revision', '--auto-compaction-retention=5000'], ['5000', 'revision'], '5000 revisions'],
+  ] as const)('inherits the history retention of a cluster with %j', async ([flags, expected, text]) => {
+    const cluster = await startCluster(1, flags);
+    onTestFinished(() => cluster.stop());
+    const host = await createHost('b');
+    await host.join(cluster.endpoints[0]!);
+    const { variables } = new SettingsFile(host.file);
+    expect([variables.ETCD_AUTO_COMPACTION_RETENTION, variables.ETCD_AUTO_COMPACTION_MODE]).toEqual(expected);
+    expect(host.lines).toContain(`history retention: ${text}, as in the cluster`);
+  });
+
+  it('chooses no retention that may be shorter than that of any member', () => {
+    const [short, long, all] = [60, 3600, 0].map((amount) => ({ mode: 'periodic', amount }));
+    expect(findLongest([short, long])).toBe(long);
+    expect(findLongest([long, all, undefined])).toBe(all);
+    for (const other of [undefined, { mode: 'revision', amount: 5 }])
+      expect(findLongest([long, other])).toBeUndefined();
+  });
+
   it('replaces a dead member after an interruption at any step, and keeps the quorum', async () => {
     const { members, endpoint, ctl, expectMembers, expectQuorum } = await createCluster(3);
     await members[2]!.kill();

@@ -8,6 +8,7 @@ import { GrpcStatus } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { PRODUCTION_SETTING_METRIC, type ProductionSettings } from '../../../model/production-settings.ts';
 import { FEATURE_GATES } from '../../config/feature-gates.ts';
+import { RETENTION_METRIC, type Retention } from '../../config/retention.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from '../../config/version.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { CertificateLife } from '../../member/problems/certificates.ts';
@@ -47,6 +48,7 @@ export interface MetricsSources {
   /** What is wrong with this member at present. */
   readonly problems: () => readonly Problem[];
   readonly productionSettings: () => ProductionSettings;
+  readonly retention: Retention | undefined;
   readonly certificates: () => readonly CertificateLife[];
   /** Free space on the disk of the database. */
   readonly diskFreeBytes: () => number;
@@ -177,7 +179,10 @@ function failedWrites(calls: RpcCounts): number {
 }
 
 /** `rosterctl doctor` reads these. The first one tells it that this member reports its problems. */
-function problemMetrics(registry: Registry, { problems, productionSettings, certificates }: MetricsSources): void {
+function problemMetrics(
+  registry: Registry,
+  { problems, productionSettings, retention, certificates }: MetricsSources,
+): void {
   const { gauge } = plainMetrics(registry);
   gauge('roster_member_problems', 'Number of active problems on this member.', () => problems().length);
   gauge('roster_member_problem', 'Set to 1 for each active problem on this member.', () =>
@@ -186,6 +191,12 @@ function problemMetrics(registry: Registry, { problems, productionSettings, cert
   gauge(PRODUCTION_SETTING_METRIC, 'Whether this member has each setting recommended for production.', () =>
     Object.entries(productionSettings()).map(([name, isSet]) => ({ labels: { name }, value: Number(isSet) })),
   );
+  gauge(RETENTION_METRIC, 'History that automatic compaction keeps, in seconds or revisions; 0 if it is off.', () => [
+    {
+      labels: { mode: retention?.mode ?? 'periodic' },
+      value: retention?.mode === 'revision' ? retention.revisions : (retention?.periodMs ?? 0) / 1000,
+    },
+  ]);
   gauge('roster_certificate_end_seconds', 'Expiration time of each TLS certificate in use, in Unix seconds.', () =>
     certificates().map(({ flag, toMs }) => ({ labels: { flag }, value: toMs / 1000 })),
   );

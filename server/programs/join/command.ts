@@ -1,5 +1,6 @@
 /** `roster join`: adds this host to a running cluster. */
 import { Client } from '../../../client/client.ts';
+import type { TlsOptions } from '../../../client/tls.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import {
@@ -62,9 +63,17 @@ export async function runJoin(
   }
   const { name, address } = identify(values);
   const setup = new MemberSetup(values, name, founders.has(name) ? founders : new Map([[name, checkAddress(address)]]));
-  const { client, endpoints } = connect(addresses, values, environment);
+  const { client, endpoints, tls } = connect(addresses, values, environment);
   try {
-    const join = new Join({ client, endpoints, setup, replace: values.replace, timeoutMs: values.timeout, report });
+    const join = new Join({
+      client,
+      endpoints,
+      tls,
+      setup,
+      replace: values.replace,
+      timeoutMs: values.timeout,
+      report,
+    });
     await (founders.size > 0 ? join.runAtStartup(founders.has(name)) : join.run());
   } catch (error) {
     if (!(error instanceof RosterError) || (error.code !== 'UserEmpty' && error.code !== 'PermissionDenied'))
@@ -80,7 +89,7 @@ function connect(
   addresses: readonly string[],
   values: FlagValues<typeof flags>,
   environment: Environment,
-): { client: Client; endpoints: string[] } {
+): { client: Client; endpoints: string[]; tls: TlsOptions | undefined } {
   const given = {
     endpoints: addresses,
     cacert: values.cacert || (values.tls === '' ? undefined : bundleFiles(values.tls).ca),
@@ -99,5 +108,6 @@ function connect(
   return {
     client: new Client({ endpoints, ...(tls && { tls }), ...loadCredentials(chooseLogin(settings)) }),
     endpoints,
+    tls,
   };
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Client } from '../../../client/client.ts';
+import type { TlsOptions } from '../../../client/tls.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { shellWord } from '../../../core/util/shell-words.ts';
@@ -14,6 +15,7 @@ import type { MemberSetup } from '../setup/member-setup.ts';
 import { checkDataDir, SERVICES, systemctl } from '../setup/services.ts';
 import { type Cluster, labelOf, planJoin } from './plan.ts';
 import { checkPeerAccess, checkRemoval, lacksQuorum, responds } from './preflight.ts';
+import { inheritRetention } from './retention.ts';
 
 const RETRY_MS = 500;
 const NO_QUORUM = `no quorum
@@ -33,6 +35,7 @@ const TRANSIENT: ReadonlySet<RosterError['code']> = new Set([
 export interface JoinOptions {
   readonly client: Client;
   readonly endpoints: readonly string[];
+  readonly tls: TlsOptions | undefined;
   readonly setup: MemberSetup;
   readonly replace: string;
   readonly timeoutMs: number;
@@ -44,6 +47,7 @@ export class Join {
   readonly #deadlineMs: number;
   readonly #name: string;
   readonly #peerUrl: string;
+  #retentionNote: string | undefined;
 
   constructor(options: JoinOptions) {
     const { flags, file } = options.setup;
@@ -93,7 +97,7 @@ export class Join {
 
   /** Returns this member's ID. */
   async #enroll(): Promise<bigint> {
-    const { client, setup, replace, report } = this.#options;
+    const { client, tls, setup, replace, report } = this.#options;
     const isResumed = setup.file.variables[REPLACED] === replace;
     const { self, remove, peers, replacesSelf } = planJoin(await this.#readCluster(), {
       name: this.#name,
@@ -106,6 +110,7 @@ export class Join {
     if (self !== undefined && replacesSelf) await this.#checkRepetition(self, isResumed);
     if (remove !== undefined) await checkRemoval(client, remove, peers);
     if (self === undefined) await checkPeerAccess(setup.flags, peers);
+    if (setup.readIdentity() === undefined) this.#retentionNote ??= await inheritRetention(setup.file, peers, tls);
     // Local failures must surface before the cluster changes.
     await this.#saveSettings(peers);
     if (setup.isPackaged) systemctl('enable', SERVICES.member.unit);
@@ -114,6 +119,7 @@ export class Join {
       report(`removed member ${labelOf(remove)}`);
     }
     const id = self?.ID ?? (await this.#addLearner());
+    if (this.#retentionNote !== undefined) report(this.#retentionNote);
     report(`wrote ${setup.file.path}`);
     return id;
   }

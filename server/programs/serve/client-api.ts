@@ -3,6 +3,7 @@ import { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
 import type { Logger } from '../../config/log.ts';
+import { parseRetention } from '../../config/retention.ts';
 import { ORIGINS_BY_DEFAULT, type ServeFlags } from '../../config/serve-flags.ts';
 import { ClusterState } from '../../console/cluster.ts';
 import type { LeaderChanges } from '../../member/measurements/leader-changes.ts';
@@ -48,6 +49,7 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     measurements,
     problems: parts.problems,
     productionSettings: () => checkProductionSettings(flags, parts.problems()),
+    retention: parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']),
     certificates: parts.certificates,
     diskFreeBytes: () => space.availableBytes,
     extensive: flags.metrics === 'extensive',

@@ -56,10 +56,6 @@ export class MemberSetup {
     this.#tls = tls;
     const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...urlSettings(this.#plan) };
     this.file.set(toVariables({ ...settings, ...tlsSettings(tls) }), values);
-    // Compaction would delete history that an existing member was meant to keep.
-    if (this.readIdentity() === undefined && this.file.variables.ETCD_AUTO_COMPACTION_MODE !== 'revision') {
-      this.file.setDefault('ETCD_AUTO_COMPACTION_RETENTION', RETENTION);
-    }
   }
 
   /** The flags that the member would start with. Throws a UsageError if they are invalid. */
@@ -83,6 +79,10 @@ export class MemberSetup {
       throw new UsageError('two members have the same address');
     }
     this.file.set({ ETCD_INITIAL_CLUSTER: initialCluster(this.#plan), ETCD_INITIAL_CLUSTER_STATE: 'new' }, options);
+    // Compaction would delete history that an existing member was meant to keep.
+    if (this.readIdentity() === undefined && this.file.variables.ETCD_AUTO_COMPACTION_MODE !== 'revision') {
+      this.file.setDefault('ETCD_AUTO_COMPACTION_RETENTION', RETENTION);
+    }
   }
 
   async save(): Promise<void> {

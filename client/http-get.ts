@@ -1,0 +1,38 @@
+/** A plain HTTP request to a member's client port, with the TLS settings of a client. */
+import { type IncomingMessage, request as plainRequest } from 'node:http';
+import { request as secureRequest } from 'node:https';
+import { parseEndpoint, socketAddress } from './address.ts';
+import { connectionOptions, type TlsOptions } from './tls.ts';
+
+export interface HttpResponse {
+  readonly text: string;
+  readonly headers: IncomingMessage['headers'];
+}
+
+/** Rejects with an Error that describes any response other than 200. */
+export async function httpGet(
+  endpoint: string,
+  path: string,
+  tls: TlsOptions | undefined,
+  signal: AbortSignal,
+): Promise<HttpResponse> {
+  const address = parseEndpoint(endpoint, tls !== undefined);
+  const where = socketAddress(address);
+  const options = {
+    path,
+    signal,
+    agent: false,
+    headers: { host: address.path === undefined ? address.target : address.host },
+    ...('path' in where ? { socketPath: where.path } : where),
+    ...(address.secure && connectionOptions(address.host, tls ?? {})),
+  };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    (address.secure ? secureRequest : plainRequest)(options, resolve).once('error', reject).end();
+  });
+  const chunks: Buffer[] = [];
+  for await (const chunk of response) chunks.push(chunk as Buffer);
+  const text = Buffer.concat(chunks).toString();
+  if (response.statusCode !== 200)
+    throw new Error(`${endpoint}${path} returned HTTP ${response.statusCode}: ${text.slice(0, 200).trim()}`);
+  return { text, headers: response.headers };
+}

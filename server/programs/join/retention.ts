@@ -1,0 +1,57 @@
+/** Gives a new member the cluster's history retention. The leader compacts, so a shorter one would delete history. */
+import { httpGet } from '../../../client/http-get.ts';
+import type { TlsOptions } from '../../../client/tls.ts';
+import type { Member } from '../../../core/wire/messages.ts';
+import { RETENTION_METRIC } from '../../config/retention.ts';
+import type { SettingsFile } from '../setup/settings-file.ts';
+
+const TIMEOUT_MS = 5000;
+const VARIABLE = 'ETCD_AUTO_COMPACTION_RETENTION';
+
+export interface ReportedRetention {
+  readonly mode: string;
+  /** Seconds or revisions; 0 keeps all history. */
+  readonly amount: number;
+}
+
+/** Changes `file` without saving it. Returns a line that states the choice. */
+export async function inheritRetention(
+  file: SettingsFile,
+  peers: readonly Member[],
+  tls: TlsOptions | undefined,
+): Promise<string> {
+  const { [VARIABLE]: own, ETCD_AUTO_COMPACTION_MODE: ownMode = 'periodic' } = file.variables;
+  if (own !== undefined) return `history retention: ${own}, as already set in ${file.path}`;
+  const started = peers.filter(({ clientURLs }) => clientURLs.length > 0);
+  const longest = findLongest(await Promise.all(started.map((peer) => fetchRetention(peer, tls))));
+  if (longest === undefined) {
+    return `history retention: unlimited, because the cluster's setting is unknown; set ${VARIABLE} in ${file.path} to match the other members`;
+  }
+  const { mode, amount } = longest;
+  const duration = amount % 3600 === 0 ? `${amount / 3600}h` : `${amount}s`;
+  const text = mode === 'revision' || amount === 0 ? String(amount) : duration;
+  file.set({ [VARIABLE]: text, ...(mode !== ownMode && { ETCD_AUTO_COMPACTION_MODE: mode }) }, { force: true });
+  return `history retention: ${amount === 0 ? 'unlimited' : text}${mode === 'revision' ? ' revisions' : ''}, as in the cluster`;
+}
+
+/** Undefined if a member may keep more: its setting is unknown, or in another unit. */
+export function findLongest(reported: readonly (ReportedRetention | undefined)[]): ReportedRetention | undefined {
+  const known = reported.filter((each) => each !== undefined).sort((a, b) => b.amount - a.amount);
+  const [longest] = known;
+  if (known.at(-1)?.amount === 0) return known.at(-1);
+  return reported.every((each) => each?.mode === longest?.mode) ? longest : undefined;
+}
+
+/** Undefined for a member that is unreachable, or runs etcd or a version before 0.4.0. */
+async function fetchRetention(
+  { clientURLs }: Member,
+  tls: TlsOptions | undefined,
+): Promise<ReportedRetention | undefined> {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await Promise.any(clientURLs.map((url) => httpGet(url, '/metrics', tls, signal))).catch(
+    () => undefined,
+  );
+  const pattern = new RegExp(`^${RETENTION_METRIC}\\{mode="(periodic|revision)"\\} ([\\d.]+)$`, 'm');
+  const [, mode, amount] = pattern.exec(response?.text ?? '') ?? [];
+  return mode === undefined ? undefined : { mode, amount: Number(amount) };
+}
