@@ -30,6 +30,7 @@ applications pass the secretKeyFile option to client.config, and the renderer
 (roster confd) uses --secret-key-file.
 
 With -w json, prints {value}, or {file, key} for --new-key.
+ETCDCTL_WRITE_OUT is ignored.
 
 Alias: config seal (with --open, it is the same as config decrypt).
 
@@ -60,6 +61,9 @@ Example:
   $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
 
 export function addSealCommand(config: Command, context: Context): void {
+  // Not with ETCDCTL_WRITE_OUT, because scripts that set it have always captured the bare value.
+  const isJson = (): boolean =>
+    context.globals.format === 'json' && config.getOptionValueSourceWithGlobals('writeOut') === 'cli';
   config
     .command('encrypt')
     .description('Encrypts a secret with a key file')
@@ -67,13 +71,13 @@ export function addSealCommand(config: Command, context: Context): void {
     .option(...NEW_KEY)
     .option(...RENEW)
     .addHelpText('after', ENCRYPT_HELP)
-    .action((flags: SealFlags) => run(context, flags));
+    .action((flags: SealFlags) => run(context, flags, isJson()));
   config
     .command('decrypt')
     .description('Decrypts encrypted values with a key file')
     .option(...KEY_FILE)
     .addHelpText('after', DECRYPT_HELP)
-    .action((flags: SealFlags) => run(context, { ...flags, open: true }));
+    .action((flags: SealFlags) => run(context, { ...flags, open: true }, isJson()));
   config
     .command('reencrypt')
     .description('Re-encrypts the secrets under a prefix with the newest key')
@@ -93,7 +97,7 @@ export function addSealCommand(config: Command, context: Context): void {
     .option(...NEW_KEY)
     .option('--open', 'decrypt the input, like config decrypt')
     .option(...RENEW)
-    .action((flags: SealFlags) => run(context, flags));
+    .action((flags: SealFlags) => run(context, flags, isJson()));
 }
 
 function requireKeyFile({ secretKeyFile }: SealFlags): string {
@@ -101,10 +105,9 @@ function requireKeyFile({ secretKeyFile }: SealFlags): string {
   return secretKeyFile;
 }
 
-async function run(context: Context, flags: SealFlags): Promise<void> {
+async function run(context: Context, flags: SealFlags, isJson: boolean): Promise<void> {
   const { newKey, open, renew } = flags;
   const file = requireKeyFile(flags);
-  const isJson = context.globals.format === 'json';
   const modes = Object.entries({ '--new-key': newKey, '--open': open, '--renew': renew })
     .filter(([, value]) => value !== undefined)
     .map(([flag]) => flag);

@@ -44,6 +44,17 @@ describe('rosterctl config encrypt and config decrypt', () => {
     }
   });
 
+  it('print bare values despite ETCDCTL_WRITE_OUT', async () => {
+    const { file } = await withKeyFile();
+    const run = async (stdin: string, ...args: string[]) =>
+      (await rosterctl(['config', ...args, '--secret-key-file', file], { stdin, env: { ETCDCTL_WRITE_OUT: 'json' } }))
+        .stdout;
+    const value = await run('p4ss', 'encrypt');
+    expect(value).toMatch(/^sealed\(/);
+    expect(await run(value, 'decrypt')).toBe('p4ss\n');
+    expect(await run(value, 'seal', '--open')).toBe('p4ss\n');
+  });
+
   it('re-encrypt values with the newest key', async () => {
     const { config } = await withKeyFile();
     const old = (await config('encrypt', 'p4ss')).stdout;
