@@ -118,7 +118,8 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   const { maxTxnOps } = flags;
   const writer = new ChangeWriter(context.client, context.call, maxTxnOps, (change) => ownership.recorded(change));
   const output = new ApplyOutput(context, prefix, decision, flags);
-  await output.showPlan(message !== '' || changes.length === 0 || writer.joinAll(changes));
+  const isAtomic = message !== '' || changes.length === 0 || writer.joinAll(changes);
+  await output.showPlan(isAtomic);
   await refuseMisfits(context, prefix, changes);
   if (flags.plan === true) {
     const validateRelease = () => prepareRelease(context, prefix, changes, flags).then((publish) => publish?.(0n));
@@ -143,6 +144,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   };
   const publish = message === '' ? undefined : await prepareRelease(context, prefix, changes, flags);
   if (publish === undefined) {
+    if (!isAtomic) await writer.validate(inParts(changes));
     if (changes.length > 0) await writeChanges(context, inParts(changes), writer, changes.length);
     output.showResult(changes.length === 0 ? 'Nothing to change.' : undefined);
     return writeRecords();

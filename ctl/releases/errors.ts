@@ -28,7 +28,7 @@ function describeError({ prefix, problem }: ReleaseError): Wording {
     case 'overlap':
       return {
         message: `${name} overlaps ${shownKey(problem.other)}, which already has releases`,
-        hint: `publish ${shownKey(problem.other)}, or use prefixes that are not nested`,
+        hint: `publish ${shellKey(problem.other)}, or use prefixes that are not nested`,
       };
     case 'too-large-to-read':
       return { message: `cannot read ${name}: its values exceed ${humanBytes(problem.max)}` };

@@ -31,6 +31,12 @@ describe.each(stores)('apply on %s', (_name, start) => {
     await store?.stop();
   });
 
+  it('writes nothing if the store rejects a later transaction', async () => {
+    const path = await folder({ a: '1', b: '2', c: 'x'.repeat(1_600_000) });
+    expect(await apply(path)).toMatchObject({ code: 1, stderr: expect.stringContaining('request size limit') });
+    expect(await state()).toEqual({});
+  });
+
   it('shows the plan with exit code 2, then makes all changes in one transaction', async () => {
     await client.put('/config/web/other', 'of somebody else');
     const path = await folder({ port: '8080', 'db/host': 'db1', 'nginx.conf': 'listen 80;\nend\n' });

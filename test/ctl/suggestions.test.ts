@@ -109,6 +109,12 @@ it('suggests commands with the exact prefix', () =>
     await ctl('put', `${prefix}pool`, '1');
     expect(await suggested(canary)).toEqual([publish]);
     await ctl(...publish);
+    await ctl('put', `${prefix}db/a`, '1');
+    const nested = await ctl('config', 'publish', `${prefix}db/`, '-m', 'x');
+    await ctl('del', `${prefix}db/a`);
+    expect(pasteAll(nested.stderr.replace('hint: publish', 'rosterctl'), /(rosterctl .*), or use/g)).toEqual([
+      [prefix],
+    ]);
     expect(await suggested(['history', prefix])).toEqual([['history', prefix, '--changes']]);
     const { stderr } = await ctl('config', 'publish', `/config/${name}@1`);
     expect(pasteAll(stderr.replace('did you mean', 'rosterctl'), /(rosterctl .*)\?/g)).toEqual([[`${prefix}@1`]]);

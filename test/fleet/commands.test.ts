@@ -103,6 +103,7 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       expect((await site.ctl('failing db')).stdout).toContain(' on app-1 since ');
 
       await fails('service get wbe', /service "wbe" not found\nhint: did you mean "web"\?/);
+      await fails('service get WEB', /hint: did you mean "web"\?/);
       await fails('service drain web app-1:web:80', /no instance "app-1:web:80"\nhint: did you mean "app-1:web:81"\?/);
       await fails('service drain web --node app-3', /no instance on node "app-3"/);
       await fails('service drain web', /exactly one of/, 128);
