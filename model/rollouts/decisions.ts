@@ -87,11 +87,18 @@ export function decideBaseline(state: InstanceState<Values>, group: Group): Base
   const stored = group.baselines.get(change.track);
   const isStored = isSameChange(stored?.change, change);
   if (hasPassed) return isStored && stored?.isTested ? undefined : { change, isTested: true };
+  // A release number can arrive after its keys, and is all that finds the values once their history is compacted.
+  if (stored !== undefined && isStored && hasLaterReleases(change, stored.change)) return { ...stored, change };
   if (isStored || phase.kind === 'restarting' || phase.kind === 'curing') return undefined;
   if (stored === undefined) return isCanaryTrack(change.track) ? undefined : { change, isTested: false };
   // The change did not affect this instance, or the instance started with it.
   const isNewer = target.id === wanted.id && change.revision > stored.change.revision;
   return isNewer && isStable(state) ? { change, isTested: false } : undefined;
+}
+
+function hasLaterReleases({ releases }: Change, { releases: stored }: Change): boolean {
+  const gains = Object.keys({ ...releases, ...stored }).map((key) => (releases[key] ?? 0) - (stored[key] ?? 0));
+  return gains.some((gain) => gain > 0) && gains.every((gain) => gain >= 0);
 }
 
 export type Start =
