@@ -37,6 +37,8 @@ export interface ReloadPlan {
   readonly dests: readonly string[];
   /** Whether success means that the service uses all the files. */
   readonly isConfirmed: boolean;
+  /** Returns an error once further probes are pointless. */
+  findFailure(): Error | undefined;
 }
 
 /** A failed reload that must not be repeated soon. */
@@ -54,11 +56,17 @@ export class HarmfulReloadError extends Error {
 const PROBE_PAUSE_MS = 500;
 
 /** Repeats a probe until it succeeds. Returns the error of the last attempt if time runs out. */
-async function probe(command: Command, timeoutMs: number, secrecy: Secrecy): Promise<Error | undefined> {
+async function probe(
+  command: Command,
+  timeoutMs: number,
+  findFailure: () => Error | undefined,
+  secrecy: Secrecy,
+): Promise<Error | undefined> {
   const endMs = performance.now() + timeoutMs;
   for (;;) {
     const result = shownResult(await runCommand(command, Math.max(1, endMs - performance.now())), secrecy);
-    if (result.ok) return undefined;
+    const failure = findFailure();
+    if (result.ok || failure !== undefined) return failure;
     if (performance.now() + PROBE_PAUSE_MS >= endMs) {
       return new Error(`the post-reload probe failed: ${failureText(commandText(command), result)}`);
     }
@@ -68,7 +76,7 @@ async function probe(command: Command, timeoutMs: number, secrecy: Secrecy): Pro
 
 /** Runs the action and waits for the probes. Returns the error if any of them failed. */
 export async function reload(
-  { text, act, steps, dests, isConfirmed }: ReloadPlan,
+  { text, act, steps, dests, isConfirmed, findFailure }: ReloadPlan,
   settings: Secrecy & { log: Logger; hooks: RendererHooks; stopping?: AbortSignal | undefined },
 ): Promise<Error | undefined> {
   const { log, hooks, stopping } = settings;
@@ -84,7 +92,7 @@ export async function reload(
   const probes = new Map<string, ReloadSteps>();
   for (const step of steps) if (step.probeCommand !== undefined) probes.set(commandText(step.probeCommand), step);
   for (const { probeCommand, probeTimeoutMs } of probes.values()) {
-    if (error === undefined) error = await probe(probeCommand!, probeTimeoutMs, settings);
+    if (error === undefined) error = await probe(probeCommand!, probeTimeoutMs, findFailure, settings);
   }
   forget();
   const outcome = result.ok && error !== undefined ? error.message : result.outcome;

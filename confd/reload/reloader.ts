@@ -26,6 +26,8 @@ export interface Reloadable {
   readonly isWritten: boolean;
   /** Whether the service was confirmed to use the files that it loaded last. */
   readonly isConfirmed: boolean;
+  /** Whether a rollout restores the previous files if the child process exits. */
+  readonly takesTurns: boolean;
   /** The service has yet to start, so an earlier confirmation no longer counts. */
   resetConfirmation(): void;
   /** `isConfirmed`: whether success will mean that the service uses the files. */
@@ -69,6 +71,8 @@ export class Reloader {
   readonly #onDue: () => void;
   readonly #hold = new ReloadHold(() => this.#onDue());
   #child: SupervisedChild | undefined;
+  /** Set if the child process has exited since the last reload. */
+  #exit: Error | undefined;
   #failed = false;
   #lastMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
@@ -85,7 +89,10 @@ export class Reloader {
     this.#onDue = onDue;
     if (action?.kind !== 'child') return;
     this.#child = settings.children.take(action, settings.log);
-    this.#child.onCrash = (outcome, isEarly) => settings.onCrash(members, outcome, isEarly);
+    this.#child.onCrash = (outcome, isEarly) => {
+      this.#exit = new Error(`exec_cmd exited: ${outcome}`);
+      settings.onCrash(members, outcome, isEarly);
+    };
     this.#child.onRecovery = () => settings.onRecovery(members);
   }
 
@@ -190,6 +197,7 @@ export class Reloader {
       steps,
       dests,
       isConfirmed: steps.length > 0 && steps.every(confirms),
+      findFailure: () => (members.some(({ takesTurns }) => takesTurns) ? this.#exit : undefined),
     };
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     if (error !== undefined) for (const member of members) member.reloadAgain();
@@ -211,6 +219,7 @@ export class Reloader {
       confirming.map((steps) => observe(steps.confirmation!, recipient, steps.timeoutMs)),
     );
     const result = await (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
+    this.#exit = undefined;
     const results = await Promise.all(observations.map((observation) => observation(result)));
     return results.find(({ ok }) => !ok) ?? result;
   }

@@ -126,9 +126,13 @@ export class Pacing {
     return kind === 'restarting' || kind === 'curing';
   }
 
-  /** The releases that the files on disk belong to. */
-  get releases(): Origin['releases'] {
-    return this.#isStarted ? this.#rollout.target.releases : {};
+  /** The releases of the files on disk, while the service runs with those instead of the last render. */
+  get heldReleases(): Origin['releases'] | undefined {
+    const isWaiting = this.isHolding && !this.isVerifying && this.#rollout.state.health.kind === 'healthy';
+    if (!isWaiting && this.failure === undefined) return undefined;
+    // Files that were found on disk have no known release, but a host that reports nothing is not listed at all.
+    const { releases } = this.#rollout.target;
+    return Object.fromEntries(Object.keys(this.#newest!.payload.releases).map((key) => [key, releases[key] ?? 0]));
   }
 
   /** Set while the last render is the one that this host has failed with. */

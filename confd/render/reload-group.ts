@@ -233,7 +233,8 @@ export class ReloadGroup {
     }
     this.#collecting = false;
     await this.#reloader.reload();
-    for (const member of this.#members) if (!this.#applying.has(member)) member.pacing?.noteSettled(member.isCrashing);
+    for (const member of this.#members)
+      if (!this.#applying.has(member)) member.pacing?.noteSettled(member.crash !== undefined);
   }
 
   /** Renders the members at one revision. Returns those that were rendered. */

@@ -261,7 +261,12 @@ export class Renderer {
   /** Called when a change has been completed or has failed. */
   #settled(): void {
     const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
-    if (isCanary) for (const [template, progress] of this.#eachTemplate()) this.#reports?.judge(template, progress);
+    for (const entry of isCanary ? this.#sets.values() : []) {
+      // The reason must not depend on whether the child exited before or after the end of its reload.
+      const crash = entry.set.failed ? undefined : entry.set.crash;
+      for (const [template, progress] of this.#eachTemplate([entry]))
+        this.#reports?.judge({ ...template, error: crash?.message ?? template.error }, progress);
+    }
     this.#publish();
   }
 
@@ -524,8 +529,8 @@ export class Renderer {
   }
 }
 
-/** The releases that the service runs after it has failed with those of the last render. */
-function findRunning({ isCrashing, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
-  if (isCrashing) return {};
-  return pacing?.failure && pacing.releases;
+/** The releases that the service runs instead of those of the last render. */
+function findRunning({ crash, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
+  if (crash !== undefined) return {};
+  return pacing?.heldReleases;
 }

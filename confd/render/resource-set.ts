@@ -74,13 +74,17 @@ export class ResourceSet implements Reloadable {
     return this.#pacing;
   }
 
+  get takesTurns(): boolean {
+    return this.#pacing !== undefined;
+  }
+
   /** Why the service does not run the last render, although nothing is left to retry. */
   get rejection(): Failure | undefined {
     return this.#pacing?.failure ?? this.#crash;
   }
 
-  get isCrashing(): boolean {
-    return this.#crash !== undefined;
+  get crash(): Failure | undefined {
+    return this.#crash;
   }
 
   /** Called when the resource joins its reload group. */
