@@ -27,6 +27,7 @@ export class CommandConfig extends Config<Environment> {
   /** Undefined until the store has been read. */
   evaluation: Evaluation | undefined;
   onEvaluation: () => void = () => {};
+  #isRejectingDrift = false;
 
   constructor(client: KeyCalls, settings: CommandConfigSettings, options: ConfigOptions<Environment>) {
     super(client, settings.prefixes, options);
@@ -48,7 +49,8 @@ export class CommandConfig extends Config<Environment> {
   }
 
   override rejectDrift(reason: Error): Promise<boolean> {
-    return super.rejectDrift(reason);
+    this.#isRejectingDrift = true;
+    return super.rejectDrift(reason).finally(() => (this.#isRejectingDrift = false));
   }
 
   override reportOutcome(prefix: string, outcome: Outcome): void {
@@ -77,7 +79,8 @@ export class CommandConfig extends Config<Environment> {
   }
 
   protected override isWorthSaving(): boolean {
-    return !this.settings.isPaced;
+    // The stable release must replace the keys that the command has failed to start with.
+    return !this.settings.isPaced || this.#isRejectingDrift;
   }
 
   protected override noteEvaluation(evaluation: Evaluation): void {

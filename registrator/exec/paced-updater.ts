@@ -108,8 +108,10 @@ export class PacedUpdater extends Updater {
     const { config } = this;
     const { target, failure } = this.#rollout.state;
     const isServing = this.isServing(target.payload.environment);
-    if (failure === undefined && isServing && this.runs(config.value)) return config.evaluation?.report();
-    if (failure === undefined && !isServing) return;
+    if (failure === undefined && (!isServing || this.runs(config.value))) {
+      if (isServing) config.evaluation?.report();
+      return;
+    }
     for (const prefix of this.#prefixes) {
       const release = failure?.values.payload.releases[prefix];
       const isRejected = failure !== undefined && release !== undefined && this.#isChanged(prefix);

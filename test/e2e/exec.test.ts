@@ -11,6 +11,7 @@ import { Actor } from './road/stage.ts';
 
 const P = '/config/web/';
 const SECRET = 'correct-horse';
+const AT_ONCE = ['--max-parallel', '100%'];
 const SHELL = 'echo $POOL $DB_PASSWORD; test $POOL -le 40 || exit 3; exec sleep 600';
 const PYTHON = `import os, sys, time
 print(os.environ['POOL'], os.environ['DB_PASSWORD'], flush=True)
@@ -62,7 +63,7 @@ it('takes a Python and a shell program through a crashing canary, a good one, an
   const startAll = () =>
     Object.entries({ python: [python3, '-c', PYTHON], shell: ['sh', '-c', SHELL] }).map(([name, command]) => {
       const flags = ['--instance', name, '--label', 'zone=a', '--snapshot', join(folder, name)];
-      return { name, wrapper: new Wrapper(['exec', '--secret-key-file', keyFile, ...flags], command) };
+      return { name, wrapper: new Wrapper(['exec', ...AT_ONCE, '--secret-key-file', keyFile, ...flags], command) };
     });
   const starts = (...pools: number[]) => pools.map((pool) => `${pool} ${SECRET}`);
   const programs = startAll();
@@ -176,7 +177,10 @@ it('reports a release after a signal only once the command has restarted', async
   await poll(readRunning).toEqual([2]);
 });
 
-it('drains a registered command for a restart, and checks the health of its successor', async () => {
+it.each([
+  ['at once', AT_ONCE],
+  ['in turn', ['--min-healthy', '100ms', '--healthy-deadline', '5s']],
+])('drains a registered command for a restart %s, and checks the health of its successor', async (_name, pacing) => {
   await publish('status=200', 'port=1');
   const server = `const { STATUS, PORT } = process.env;
     process.once('SIGTERM', () => console.log('stopping'));
@@ -184,7 +188,7 @@ it('drains a registered command for a restart, and checks the health of its succ
       .listen(PORT, '127.0.0.1', () => console.log(STATUS));
     if (STATUS !== '200') process.on('SIGTERM', () => process.exit());`;
   const flags = 'registrator exec --name web --port 0 --ip 127.0.0.1 --check-http / --kill-after 20s'.split(' ');
-  const wrapper = new Wrapper(flags, [process.execPath, '-e', server]);
+  const wrapper = new Wrapper([...flags, ...pacing], [process.execPath, '-e', server]);
   const readAddresses = async () => (await ctl('get', '/services/web/', '--prefix')).stdout;
   await poll(readAddresses).toContain('127.0.0.1:');
   await publish('status=204');
