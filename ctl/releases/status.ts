@@ -11,7 +11,6 @@ import { isInSync, type Subscriber } from '../../model/releases/subscribers.ts';
 import { type GroupProgress, isRollingOut, listUncoordinated } from '../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../model/store.ts';
 import { warnOfScope } from '../access/own-permissions.ts';
-import { ReadableStore } from '../access/readable-store.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { printable } from '../output/columns.ts';
@@ -20,6 +19,7 @@ import { keyJson } from '../output/text.ts';
 import { describeGroup, toGroupJson } from '../rollouts/wording.ts';
 import { listNames } from '../services/wording.ts';
 import { shownKey } from '../state/change-text.ts';
+import { ListingCache } from './listing-cache.ts';
 import { refuseMistyped } from './mistyped.ts';
 import { loadConfiguration, openReader, parsePlace } from './releases.ts';
 
@@ -41,7 +41,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
   const [name] = args;
   const isOverview = name === undefined;
   if (!isOverview) await refuseMistyped(context, name);
-  const store = new ReadableStore(context);
+  const store = new ListingCache(context);
   const reader = openReader(context, store);
   const prefixes = isOverview ? await reader.listConfigurations() : [parsePlace(name).prefix];
   if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnOfScope(context, 'configurations');
@@ -76,9 +76,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
     const uncoordinated = listUncoordinated(subscribers, allGroups).map(({ name }) => name);
     if (uncoordinated.length > 0)
       context.warn(
-        printable(
-          `Warning: these instances of ${shownKey(prefix)} restart without waiting for their turn: ${listNames(uncoordinated)}`,
-        ),
+        `Warning: these instances of ${printable(shownKey(prefix))} restart without taking turns:\n  ${listNames(uncoordinated)}`,
       );
   }
   // A rollout needs no release.

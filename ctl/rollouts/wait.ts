@@ -139,15 +139,15 @@ function explainFailure(prefix: ByteString, result: Result): string | undefined 
     case 'halted':
       return `the rollout halted after ${count}: ${describeHalt(completion.halt)}.${undo}\n  To continue:  ${suggestResume(completion.group)}`;
     case 'rejected':
-      return `${printable(`${completion.instance} rejected the change: ${completion.why}`)}${undo}`;
+      return `${printable(completion.instance)} rejected the change:\n  ${printable(completion.why)}${undo}`;
     case 'unhealthy':
       return `${count} updated; still unhealthy: ${names}${undo}`;
     case 'unconfirmable':
-      return `${count} updated; the others report only releases, so publish the change as one: ${names}`;
+      return `${count} updated; cannot confirm ${names}\n  These instances report only releases, so publish the change as a release.`;
     case 'no-instances':
-      return `no instance reports on ${shownKey(prefix)}, so the change is stored but not confirmed`;
+      return `no instance reports on ${shownKey(prefix)}\n  The change is stored, but not confirmed.`;
     case 'pending':
-      return `timed out with ${count} updated${pending.length > 0 ? `; waiting for ${names}` : ''}. The rollout continues.`;
+      return `timed out with ${count} updated; the rollout continues${pending.length > 0 ? `\n  Waiting for ${names}.` : ''}`;
   }
 }
 
