@@ -82,6 +82,9 @@ function planJobs(args: string[]): Plan | undefined {
   const obstacle = findObstacle([
     ...(scenarios.some((name) => SCENARIOS[name]!.dropsPackets) ? ['iptables'] : []),
     ...(systems.includes('consul') ? [settings.consulProgram] : []),
+    ...(systems.includes('consul') && scenarios.some((name) => SCENARIOS[name]!.changesConfig)
+      ? ['consul-template']
+      : []),
   ]);
   if (obstacle !== undefined) throw new Error(obstacle);
   return {

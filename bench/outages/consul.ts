@@ -5,6 +5,9 @@ import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './dis
 import type { Daemon, Host } from './host.ts';
 
 const RENDERER = fileURLToPath(new URL('consul-renderer.js', import.meta.url));
+const POOL_KEY = 'config/web/pool';
+/** About as long as Roster takes to restart three instances in turn. */
+const SPLAY = '60s';
 
 export function startConsul({ store, services, proxy }: Hosts, program: string): Discovery {
   const startAgent = (host: Host, settings: object): Daemon => {
@@ -45,6 +48,12 @@ export function startConsul({ store, services, proxy }: Hosts, program: string):
         const response = await fetch(`http://${store.address}:8500/v1/catalog/deregister`, { method: 'PUT', body });
         if (!response.ok) throw new Error(`cannot deregister web on ${name}: ${await response.text()}`);
       }
+    },
+    setPool: (value) => store.run(program, 'kv', 'put', POOL_KEY, value),
+    supervise(host, command) {
+      writeFileSync(`${host.directory}/pool.tpl`, `{{key "${POOL_KEY}"}}`);
+      const exec = ['-exec', command.join(' '), '-exec-splay', SPLAY, '-exec-kill-signal', 'SIGTERM'];
+      return host.start('web', ['consul-template', '-template', 'pool.tpl:pool', ...exec]);
     },
   };
 }

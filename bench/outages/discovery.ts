@@ -24,4 +24,7 @@ export interface Discovery {
   drain(host: Host): Promise<void>;
   /** Deletes all registrations from the store without telling the agents. */
   deleteRegistrations(): Promise<void>;
+  setPool(value: string): Promise<void>;
+  /** Starts `command` under the system's supervisor, which restarts it when the pool setting changes. */
+  supervise(host: Host, command: readonly string[]): Daemon;
 }

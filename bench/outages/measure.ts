@@ -46,13 +46,14 @@ export async function measure(site: Site, scenario: Scenario, outageMs: number):
   const stopClock = timeWhile(() => !proxiesList(remaining));
   await scenario.inject(site, outageMs);
   await sleep(scenario.observeMs);
-  const correct = await waitFor(() => proxiesList(remaining), RECOVERY_TIMEOUT_MS);
+  // Waiting for crashed programs would only inflate their count.
+  const correct = await waitFor(() => proxiesList(remaining), scenario.changesConfig ? RELOAD_MS : RECOVERY_TIMEOUT_MS);
   await sleep(RELOAD_MS);
   const incorrectSeconds = stopClock() / 1000;
   const outcomes = await Promise.all(traffic.map((stop) => stop()));
   const load = stopMonitor();
 
-  site.instances.at(-1)!.signal('SIGUSR2');
+  if (correct) site.instances.at(-1)!.signal('SIGUSR2');
   const recovered = correct && (await waitFor(() => proxiesList(remaining.slice(0, -1)), PROPAGATION_TIMEOUT_MS));
   const failedEarly = outcomes.flat().some(({ ok, endedMs }) => !ok && endedMs < faultMs);
   const counts = Object.fromEntries(PROXIES.map(({ name }, i) => [name, countOutcomes(outcomes[i]!, faultMs)]));

@@ -6,6 +6,7 @@ import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './dis
 import type { Daemon, Host } from './host.ts';
 import { PROXIES, type ReverseProxy } from './proxies.ts';
 
+const CONFIG_PREFIX = '/config/web/';
 const ROSTER = [process.execPath, ROSTER_MAIN];
 const ROSTERCTL = [process.execPath, fileURLToPath(new URL('../../ctl/main.js', import.meta.url))];
 
@@ -23,6 +24,11 @@ export function startRoster({ store, services, proxy }: Hosts): Discovery {
     drain: ({ name }) =>
       rosterctl('put', `/_roster/overrides/web/${name}:web:${INSTANCE_PORT}`, '{"state":"draining"}'),
     deleteRegistrations: () => rosterctl('del', '--prefix', '/services/'),
+    setPool: (value) => rosterctl('config', 'publish', CONFIG_PREFIX, `pool=${value}`, '-m', 'Benchmark'),
+    supervise(host, command) {
+      const flags = ['--config', CONFIG_PREFIX, '--instance', host.name, '--port', `${INSTANCE_PORT}`];
+      return host.start('web', [...ROSTER, 'exec', '--endpoints', endpoint, ...flags, '--', ...command]);
+    },
   };
 }
 

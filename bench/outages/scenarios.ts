@@ -1,12 +1,15 @@
 /** The failures to inject. Each is the same for both systems, except for the operations of `Discovery`. */
 import { rmSync } from 'node:fs';
 import { sleep } from '../../lib/host/wait.ts';
+import { INSTANCE_PORT } from './discovery.ts';
 import type { Site } from './site.ts';
 
 /** Longer than Roster's default TTL of 15 s, so that a delayed expiry is counted. */
 const PAST_TTL_MS = 20_000;
 const BRIEFLY_MS = 5_000;
 const DRAIN_MS = 3_000;
+/** Covers three restarts in turn, and consul-template's splay. */
+const ROLLOUT_MS = 70_000;
 
 export interface Scenario {
   readonly title: string;
@@ -16,6 +19,8 @@ export interface Scenario {
   readonly removesInstance?: boolean;
   /** Whether the scenario needs iptables. */
   readonly dropsPackets?: boolean;
+  /** Whether the instances run under `roster exec` or consul-template. */
+  readonly changesConfig?: boolean;
   inject(site: Site, outageMs: number): Promise<unknown>;
 }
 
@@ -99,5 +104,24 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await hosts.services[0]!.silence();
       await Promise.all([instances[0]!.stop('SIGKILL'), discovery.agents[0]!.stop('SIGKILL')]);
     },
+  },
+  'valid-change': {
+    title: 'Valid change',
+    changesConfig: true,
+    observeMs: 0,
+    async inject({ hosts, discovery }) {
+      await discovery.setPool('20');
+      await sleep(ROLLOUT_MS);
+      for (const { name, address } of hosts.services) {
+        const pool = await (await fetch(`http://${address}:${INSTANCE_PORT}/health`)).text();
+        if (pool !== '20') throw new Error(`${name} did not apply the change in time`);
+      }
+    },
+  },
+  'crashing-change': {
+    title: 'Crashing change',
+    changesConfig: true,
+    observeMs: ROLLOUT_MS,
+    inject: ({ discovery }) => discovery.setPool('none'),
   },
 };

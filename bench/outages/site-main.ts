@@ -13,8 +13,9 @@ const job = JSON.parse(process.argv[2]!) as Job;
 process.stdin.on('end', () => process.exit(1)).resume();
 
 try {
-  const site = await startSite(job.system, job.consulProgram);
-  writeSync(1, JSON.stringify(await measure(site, SCENARIOS[job.scenario]!, job.outageMs)));
+  const scenario = SCENARIOS[job.scenario]!;
+  const site = await startSite(job.system, job.consulProgram, scenario.changesConfig === true);
+  writeSync(1, JSON.stringify(await measure(site, scenario, job.outageMs)));
 } catch (error) {
   writeSync(2, (error as Error).message);
   process.exitCode = 1;

@@ -1,6 +1,7 @@
 /** A running site: a store host, three service hosts and a proxy host. */
 import { fileURLToPath } from 'node:url';
 import { sleep } from '../../lib/host/wait.ts';
+import { DEFAULT_POLICY } from '../../model/rollouts/policy.ts';
 import { startConsul } from './consul.ts';
 import { type Discovery, type Hosts, INSTANCE_PORT, type SystemName } from './discovery.ts';
 import { createBridge, type Daemon, Host } from './host.ts';
@@ -20,26 +21,39 @@ export interface Site {
 }
 
 /** Resolves once both proxies serve requests from all instances. */
-export async function startSite(system: SystemName, consulProgram: string): Promise<Site> {
+export async function startSite(system: SystemName, consulProgram: string, isSupervised: boolean): Promise<Site> {
   await createBridge();
   const hosts: Hosts = {
     store: await Host.create('store', 2),
     proxy: await Host.create('proxy', 3),
     services: [await Host.create('web1', 11), await Host.create('web2', 12), await Host.create('web3', 13)],
   };
-  const instances = hosts.services.map((host) => host.start('web', [process.execPath, INSTANCE, `${INSTANCE_PORT}`]));
+  const command = [process.execPath, INSTANCE, `${INSTANCE_PORT}`];
+  const plain = isSupervised ? undefined : hosts.services.map((host) => host.start('web', command));
   const discovery = system === 'roster' ? startRoster(hosts) : startConsul(hosts, consulProgram);
+  const instances = plain ?? (await startSupervised(hosts, discovery, [...command, '--configured']));
   if (!(await waitFor(() => proxiesList(hosts.services), START_TIMEOUT_MS))) {
     throw new Error('the instances were not rendered into the proxy configurations');
   }
   // Lets the last reload command finish, so that it cannot signal a proxy that is still starting.
   await sleep(500);
-  for (const { name, command, port } of PROXIES) {
-    hosts.proxy.start(name, command);
+  for (const { name, command: proxyCommand, port } of PROXIES) {
+    hosts.proxy.start(name, proxyCommand);
     const responds = async (): Promise<boolean> => (await sendRequest(hosts.proxy.address, port)).ok;
     if (!(await waitFor(responds, START_TIMEOUT_MS))) throw new Error(`${name} did not start`);
   }
+  if (isSupervised) await sleep(DEFAULT_POLICY.minHealthyMs);
   return { hosts, instances, discovery };
+}
+
+async function startSupervised({ services }: Hosts, discovery: Discovery, command: string[]): Promise<Daemon[]> {
+  const configure = (): Promise<boolean> =>
+    discovery.setPool('10').then(
+      () => true,
+      () => false,
+    );
+  if (!(await waitFor(configure, START_TIMEOUT_MS))) throw new Error('the store did not accept the configuration');
+  return services.map((host) => discovery.supervise(host, command));
 }
 
 /** Whether both proxy configurations list exactly the instances on `hosts`. */
