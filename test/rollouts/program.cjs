@@ -1,0 +1,23 @@
+// usage: node program.cjs DIRECTORY NAME PORT START_MS
+// Serves its pool setting, from POOL or from a file. The file faults/POOL makes it crash or hang at startup instead.
+const { appendFileSync, existsSync, readFileSync } = require('node:fs');
+const { createServer } = require('node:http');
+
+const [directory, name, port, startMs] = process.argv.slice(2);
+const pool = process.env.POOL ?? readFileSync(`${directory}/${name}/pool`, 'utf8');
+const faultFile = `${directory}/faults/${pool}`;
+const fault = existsSync(faultFile) ? readFileSync(faultFile, 'utf8') : undefined;
+const record = (event) => appendFileSync(`${directory}/events`, `${name} ${event}\n`);
+
+const server = createServer((request, response) => {
+  if (request.url === '/pool') response.end(pool);
+  else setTimeout(() => response.end('ok'), 20);
+});
+process.on('SIGTERM', () => server.close(() => process.exit()));
+process.on('SIGHUP', () => record('SIGHUP'));
+record(pool);
+setTimeout(() => {
+  if (fault === 'crashing') process.exit(3);
+  if (fault === 'hanging') setTimeout(() => {}, 600_000);
+  else server.listen(Number(port), '127.0.0.1', () => record('listening'));
+}, Number(startMs));
