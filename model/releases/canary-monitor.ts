@@ -114,7 +114,9 @@ export class CanaryMonitor {
     tracked.pendingSinceMs = isApplied ? undefined : (tracked.pendingSinceMs ?? nowMs);
     tracked.readySinceMs = isApplied && !isInterrupted ? (tracked.readySinceMs ?? nowMs) : undefined;
     const isLate = nowMs - (tracked.pendingSinceMs ?? nowMs) > Math.max(this.#periodMs, RECOVERY_MS_MIN);
-    return isLate ? 'not-applied' : undefined;
+    if (!isLate) return undefined;
+    // An instance reports a release only once it is healthy with it.
+    return isUnhealthy ? 'unhealthy' : 'not-applied';
   }
 
   #tolerates({ appliedMs }: Tracked, interruption: Interruption, isActive: boolean, nowMs: number): boolean {
