@@ -64,7 +64,7 @@ export function findPacingConflict({ rollout, templates }: Resource, cache: Temp
 
 /** Ignores comments, strings, variables and fields. */
 function listsServices(text: string): boolean {
-  const actions = text.match(/\{\{(?![-~\s]*(?:!|\/\*))[^]*?\}\}/g) ?? [];
+  const actions = text.match(/\{\{(?![-~\s]*(?:!|\/\*)).*?\}\}/gs) ?? [];
   return actions.some((action) =>
     /[{(|#~\s-](?:services|routes|service(?=\s+[^\s}|)~-]))(?![\w.])/.test(
       action.replace(/"[^"]*"|`[^`]*`|'[^']*'/g, '""'),
@@ -194,8 +194,7 @@ export class Pacing {
       if (this.#writing !== target.id || (isDue && error === undefined)) return;
       this.#writing = undefined;
       this.#rollout.noteStarted();
-      if (error !== undefined)
-        return this.noteFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
+      if (error !== undefined) this.noteFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
     }
     if (!isDue && !isCrashing && error === undefined) this.#confirmHealth(startedMs === undefined);
   }

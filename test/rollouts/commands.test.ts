@@ -1,6 +1,6 @@
 /** What rosterctl says and does about the rollouts of real programs. */
 import { describe, expect, it, type TestContext } from 'vitest';
-import { Fleet, type InstanceOptions, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, until } from './fleet.ts';
 
 const UPDATED = /^Rolled out to \/config\/web\/: 2 of 2 instances updated \(\d+s\)\.$/m;
 
@@ -15,7 +15,7 @@ async function startPair(context: TestContext, options: InstanceOptions = {}): P
 
 const parseLastLine = (text: string): unknown => JSON.parse(text.trim().split('\n').at(-1)!);
 
-describe.concurrent('rosterctl', () => {
+describe('rosterctl', CONCURRENT, () => {
   it('waits for publish, abort, promote, rollback and apply', async (context) => {
     const fleet = await startPair(context);
     const waitFor = async (line: string, served: string[]): Promise<string> => {

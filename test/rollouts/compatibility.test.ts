@@ -7,13 +7,13 @@ import type { listGrants, Preset } from '../../model/access/presets.ts';
 import { buildRelease, hasRelease, type Release } from '../e2e/cluster/releases.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { requirePeers } from '../support/peers.ts';
-import { Fleet, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, PREFIX, until } from './fleet.ts';
 
 const VERSION_0_3 = '0057cb10';
 const SHARED = '/config/shared/';
 const PAY = '/config/pay/';
 
-describe.skipIf(!hasRelease(VERSION_0_3)).concurrent('with 0.3.0', () => {
+describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
   let old: Release;
   let listOldGrants: typeof listGrants;
 

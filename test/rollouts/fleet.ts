@@ -15,6 +15,9 @@ export const KINDS = ['registrator exec', 'roster exec', 'exec_cmd', 'reload_cmd
 export type Kind = (typeof KINDS)[number];
 export type Fault = 'crashing' | 'hanging';
 
+/** Concurrent tests share the CPU, so each one can take as long as its whole file. */
+export const CONCURRENT = { concurrent: true, timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
+
 const PROGRAM = fileURLToPath(new URL('program.cjs', import.meta.url));
 
 export interface InstanceOptions {

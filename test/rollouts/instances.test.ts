@@ -1,9 +1,9 @@
 /** How real instances take turns when they are signaled, restarted or added. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
-import { Fleet, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, PREFIX, until } from './fleet.ts';
 
-describe.concurrent('an instance', () => {
+describe('an instance', CONCURRENT, () => {
   it('is signaled in its turn with --max-parallel, and otherwise at once', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
@@ -49,7 +49,7 @@ describe.concurrent('an instance', () => {
   );
 });
 
-describe.concurrent('a renderer', () => {
+describe('a renderer', CONCURRENT, () => {
   it('still waits for its turn after a restart', async (context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
@@ -97,8 +97,8 @@ describe.concurrent('a renderer', () => {
     fleet.setFault('30', 'crashing');
     await fleet.publish('30');
     await until(() => expect(fleet.namesOf('30').length).toBeGreaterThanOrEqual(4));
+    await until(async () => expect((await fleet.status()).match(/exec_cmd exited: exit status 3/g)).toHaveLength(2));
     const status = await fleet.ctl(`config status ${PREFIX}`);
     expect(status).toMatchObject({ code: 2, stdout: expect.stringContaining('running on 0 of 2 instances') });
-    expect(status.stdout).toContain('exec_cmd exited: exit status 3');
   });
 });

@@ -11,7 +11,7 @@ import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
 import { byTier, TIER } from '../support/tier.ts';
-import { Fleet, type InstanceOptions, KINDS, type Kind, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, type InstanceOptions, KINDS, type Kind, PREFIX, until } from './fleet.ts';
 
 const METHODS = ['put', 'publish', 'promote', 'rollback'] as const;
 const EFFECTS = ['valid', 'crashing', 'hanging'] as const;
@@ -103,7 +103,7 @@ async function change(fleet: Fleet, [method, effect]: Step, pool: string, releas
 }
 
 describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
-  it.concurrent.for(KINDS)('keep serving through changes under %s', async (kind, context) => {
+  it.for(KINDS)('keep serving through changes under %s', CONCURRENT, async (kind, context) => {
     const { nginx } = requirePeers(context, 'nginx', 'curl');
     const steps = byTier({ ci: CI_STEPS[kind], soak: ALL_STEPS });
     const fleet = await Fleet.start(context);
@@ -119,7 +119,7 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
       const [[method, effect], pool, startMs] = [step, step.join('-'), performance.now()];
       const stopTraffic = startTraffic('127.0.0.1', port);
       context.onTestFinished(async () => void (await stopTraffic()));
-      if (method === 'promote') expect(await fleet.publish(pool, '--canary 1 --wait')).toMatchObject({ code: 0 });
+      if (method === 'promote') await fleet.succeed(`config publish ${PREFIX} pool=${pool} -m Test --canary 1 --wait`);
       const canaries = fleet.namesOf(pool);
       expect(canaries).toHaveLength(method === 'promote' ? 1 : 0);
       const first = fleet.events.length;
@@ -129,7 +129,7 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
       else await fleet.serves(...fleet.instances.map(({ name }) => (canaries.includes(name) ? pool : good)));
       const restarted = new Set(fleet.events.slice(first).map((line) => line.split(' ')[0]));
       const seconds = Math.round((performance.now() - startMs) / 1_000);
-      if (effect !== 'valid') expect(await fleet.publish(good, '--wait')).toMatchObject({ code: 0 });
+      if (effect !== 'valid') await fleet.succeed(`config publish ${PREFIX} pool=${good} -m Undo --wait`);
 
       const outcomes = await stopTraffic();
       const failed = outcomes.filter(({ ok }) => !ok).length;
