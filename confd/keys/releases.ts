@@ -76,6 +76,7 @@ export class CanaryOverlay {
   /** Ends the present watch, because the scopes have changed. */
   #round = new AbortController();
   #isKnown = false;
+  #canaryRevision = 0;
   #markKnown = () => {};
   #wasDenied = false;
   readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MAX_MS);
@@ -97,6 +98,11 @@ export class CanaryOverlay {
 
   get isKnown(): boolean {
     return this.#isKnown;
+  }
+
+  /** A revision that includes the records of the running canaries, and that the keys have reached. */
+  get canaryRevision(): number {
+    return this.#canaryRevision;
   }
 
   get assignments(): readonly RendererAssignment[] {
@@ -200,6 +206,10 @@ export class CanaryOverlay {
       for (const state of others) this.#states.set(state.prefix, state);
     }
     if (changed.length + gone.length > 0) this.#notify();
+    if (![...this.#states.values()].some(isOverlaid)) return;
+    await this.#keys.reach(revision, signal);
+    this.#canaryRevision = revision;
+    this.#notify();
   }
 
   async #begin(state: State, release: number, signal: AbortSignal): Promise<void> {

@@ -160,7 +160,10 @@ export class Pacing {
       assignments.map((each) => [each.prefix, canaries.includes(each) ? each.canary! : each.stable]),
     );
     const local = createHash('sha256').update(JSON.stringify(templateTexts)).digest('hex').slice(0, 16);
-    const origin = { revision, releases, local, canaries: canaries.map(({ prefix }) => prefix) };
+    // A canary changes no key, so the revision of the keys does not include its record.
+    const latest =
+      canaries.length === 0 ? revision : Math.max(revision, this.#settings.mirror.releases!.canaryRevision);
+    const origin = { revision: latest, releases, local, canaries: canaries.map(({ prefix }) => prefix) };
     this.#newest = { id: identifyFiles(files), payload: { files, releases }, origin };
     if (this.#isStarted) this.#rollout.offer(this.#newest);
   }
