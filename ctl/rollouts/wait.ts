@@ -28,6 +28,8 @@ export interface WaitFlags {
   wait?: boolean;
   timeout?: number;
   plan?: boolean;
+  /** Set if the change is a canary, so that only its instances are awaited. */
+  canary?: string;
 }
 
 interface Result extends Tally {
@@ -50,9 +52,7 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
   if (!flags.wait || flags.plan) return;
   const startMs = performance.now();
   const bar = new ProgressBar(context.io.stderr, 'updated');
-  const result = await poll(context, prefix, startMs + (flags.timeout ?? DEFAULT_TIMEOUT_MS), bar).finally(() =>
-    bar.end(),
-  );
+  const result = await poll(context, prefix, flags, bar).finally(() => bar.end());
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(prefix, result);
   if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
@@ -61,17 +61,18 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
 }
 
 /** Resolves with a pending result if time runs out. */
-async function poll(context: Context, prefix: ByteString, endMs: number, bar: ProgressBar): Promise<Result> {
+async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar: ProgressBar): Promise<Result> {
   const { client, call } = context;
   const reader = openReader(context);
   const progress = new ProgressReader(client, call);
   const startMs = performance.now();
+  const endMs = startMs + (flags.timeout ?? DEFAULT_TIMEOUT_MS);
   const first = await reader.readConfiguration(prefix);
-  const canary = getCanaryRelease(first);
+  const canary = flags.canary === undefined ? undefined : getCanaryRelease(first);
   const hasDrift = first.kind === 'unreleased' || findDrift(first).length > 0;
   const observe = async (): Promise<Result> => {
     const state = await reader.readState(prefix);
-    if (getStableRelease(state) !== getStableRelease(first) || getCanaryRelease(state) !== canary)
+    if (getStableRelease(state) !== getStableRelease(first) || getCanaryRelease(state) !== getCanaryRelease(first))
       throw new CommandError(
         `another client changed the release of ${shownKey(prefix)} before the rollout was complete`,
       );

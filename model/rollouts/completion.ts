@@ -12,7 +12,7 @@ export interface Observation {
   readonly subscribers: readonly Subscriber[];
   /** The current stamps of the ranges that the members read. */
   readonly stamps: Stamps;
-  /** During a canary, only its instances are awaited. */
+  /** If the change is a canary, only its instances are awaited. */
   readonly canary: number | undefined;
   /** Whether the keys differ from the release, so that its number proves nothing. */
   readonly hasDrift: boolean;

@@ -157,7 +157,7 @@ export class Checker implements Observer {
   }
 
   /** Called when `--wait` has succeeded. */
-  checkWait(startMs: number): void {
+  checkWait(startMs: number, isForCanary: boolean): void {
     // The last poll may have preceded another change.
     const changedMs = Math.max(this.#changedMs, this.#storeTroubledMs);
     if (changedMs > startMs && nowMs() - changedMs < 1_000) return;
@@ -165,7 +165,7 @@ export class Checker implements Observer {
       const { name, value, bootedMs = nowMs() } = instance;
       if (nowMs() - bootedMs < 1_000 || !this.#reports(instance) || !this.#isCalm(instance, 0)) continue;
       const due = this.#operator.findDue(name);
-      const isAwaited = this.#operator.values.at(-1) === due;
+      const isAwaited = !isForCanary || this.#operator.isCanary(name);
       check(
         !isAwaited || value === undefined || value === due,
         'wait',

@@ -71,7 +71,7 @@ export class World {
   }
 
   /** `write` resolves with false if it has changed nothing. */
-  async change(text: string, write: () => Promise<boolean>): Promise<void> {
+  async change(text: string, write: () => Promise<boolean>, isCanary = false): Promise<void> {
     const { store, operator, checker } = this.parts;
     let isChanged = false;
     await this.use(store, async () => {
@@ -82,24 +82,28 @@ export class World {
     });
     await this.use(isChanged ? operator : undefined, async () => {
       const startMs = nowMs();
-      if ((await operator.wait(WAIT_MS)) === undefined) checker.checkWait(startMs);
+      if ((await operator.wait(WAIT_MS, isCanary)) === undefined) checker.checkWait(startMs, isCanary);
     });
   }
 }
 
 export type WorldEvent = (world: World) => Promise<void>;
 
-function withValue(name: string, write: (operator: Operator, value: string) => Promise<boolean>): WorldEvent {
+function withValue(
+  name: string,
+  write: (operator: Operator, value: string) => Promise<boolean>,
+  isCanary = false,
+): WorldEvent {
   return (world) => {
     const value = world.newValue();
-    return world.change(`${name} ${value}`, () => write(world.parts.operator, value));
+    return world.change(`${name} ${value}`, () => write(world.parts.operator, value), isCanary);
   };
 }
 
 export const CHANGES = {
   put: withValue('put', ({ client }, value) => client.put(KEY, value).then(() => true)),
   publish: withValue('publish', (operator, value) => operator.publish(value)),
-  canary: withValue('start a canary with', (operator, value) => operator.publish(value, '7fffffff')),
+  canary: withValue('start a canary with', (operator, value) => operator.publish(value, '7fffffff'), true),
   promote: (world) => world.change('promote', () => world.parts.operator.endCanary(true)),
   abort: (world) => world.change('abort', () => world.parts.operator.endCanary(false)),
   rollback: (world) => world.change('roll back', () => world.parts.operator.rollBack()),

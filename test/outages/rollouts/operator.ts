@@ -41,6 +41,10 @@ export class Operator {
     return [...new Set([stable, this.#findCanary()?.value ?? stable])];
   }
 
+  isCanary(name: string): boolean {
+    return this.#findCanary()?.selects(name) === true;
+  }
+
   findDue(name: string): string {
     const canary = this.#findCanary();
     return canary?.selects(name) ? canary.value : this.#server.get(KEY)!;
@@ -96,7 +100,7 @@ export class Operator {
   }
 
   /** `--wait`. Resolves with the error message, or with undefined for success. */
-  async wait(timeout: number): Promise<string | undefined> {
+  async wait(timeout: number, isForCanary = false): Promise<string | undefined> {
     const ignore = () => {};
     const call = { signal: new AbortController().signal };
     const context = {
@@ -109,7 +113,11 @@ export class Operator {
       warnOnce: ignore,
     };
     try {
-      await waitForRollout(context as unknown as Context, PREFIX, { wait: true, timeout });
+      await waitForRollout(context as unknown as Context, PREFIX, {
+        wait: true,
+        timeout,
+        ...(isForCanary && { canary: '50%' }),
+      });
       return undefined;
     } catch (error) {
       if (error instanceof CommandError || (error as Error).name === 'RosterError') return (error as Error).message;
