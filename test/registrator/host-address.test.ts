@@ -79,6 +79,31 @@ ip route add default via 192.0.2.1 metric 100`;
     );
   });
 
+  it('moves the service of a wrapped command', (context) => {
+    const { ip } = requirePeers(context, 'ip');
+    const load = (path: string): string => `await import('${new URL(`../../dist/${path}.js`, import.meta.url)}')`;
+    const program = `
+      const { execSync } = await import('node:child_process');
+      const { EventEmitter } = await import('node:events');
+      const { runExec } = ${load('registrator/exec/exec')};
+      const { parseLayout } = ${load('registrator/write/layouts')};
+      const { silentLogger } = ${load('lib/host/log')};
+      const { RedisRegistry } = ${load('registrator/write/redis-registry')};
+      const { default: Redis } = await import('ioredis-mock');
+      const signals = new EventEmitter();
+      const onChange = ({ kind, value }) => {
+        console.log(kind, value);
+        if (kind === 'up') execSync('${ip} addr flush dev eth0; ${ip} addr add 192.0.2.8/24 dev eth0');
+        if (kind === 'moved') signals.emit('SIGTERM', 'SIGTERM');
+      };
+      const command = [process.execPath, '-e', 'require("net").createServer().listen(8080)'];
+      const options = { command, port: 8080, name: 'web', hostname: 'h1', ttlSeconds: 15, layouts: [parseLayout('address')], onChange };
+      await runExec(options, { registry: new RedisRegistry(new Redis()), log: silentLogger, signals, stdio: 'ignore' });
+      process.exit();`;
+    const commands = `ip link set lo up\n${link('eth0', '192.0.2.7/24')}\nip route add default via 192.0.2.1`;
+    expect(chosen(context, commands, program)).toMatch(/^up 192.0.2.7:8080\nmoved 192.0.2.8:8080/);
+  });
+
   it('is that of a physical interface without a default route', (context) => {
     const commands = `
 ${link('wg0', '10.8.0.2/24')}

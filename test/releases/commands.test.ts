@@ -216,6 +216,40 @@ it('prints no control character from a record', async () => {
   }
 });
 
+it("keeps a team's values out of the reports on a prefix that it shares", async () => {
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => emitWarning.mockRestore());
+  await config('publish', 'common', 'mode=safe', '-m', 'x');
+  await config('publish', 'pay', 'token=hunter2', '-m', 'x');
+  const application = connect(store.endpoint);
+  onTestFinished(() => application.close());
+  const schema = z.object({ mode: z.string(), token: z.string() }).superRefine(({ mode, token }, context) => {
+    if (mode !== 'safe') context.addIssue({ code: 'custom', message: `${token} needs the safe mode` });
+  });
+  await application.config(['/config/common/', '/config/pay/'], { instance: 'pay-app', schema });
+  site.write('pay-host/templates/pay', '{{getv "/config/common/mode"}} {{getv "/config/pay/token"}}');
+  site.write(
+    'pay-host/conf.d/pay.toml',
+    `[template]\nsrc = "pay"\ndest = "${site.folder}/pay"\nkeys = ["/config/common", "/config/pay"]\ncheck_cmd = "cat {{src}}; grep -q safe {{src}}"`,
+  );
+  await site.renderer('pay-host');
+  await site.until('config status /config/common/', /running on 2 of 2/);
+
+  await config('publish', 'common', 'mode=fast', '-m', 'x', '--canary', '2');
+  await site.until('config status /config/common/', /rejected release 2.*rejected release 2/s);
+  const { stdout } = await site.ctl('get --prefix /_roster/subscribers//config/common/');
+  expect(stdout).not.toContain('hunter2');
+  expect(emitWarning.mock.calls.join()).toContain('hunter2 needs the safe mode');
+});
+
+it('rejects an invalid --promote-after in a plan, too', async () => {
+  const args = ['pool=2', '-m', 'x', '--canary', '1', '--promote-after', 'soon', '--plan'];
+  expect(await config('publish', 'planned', ...args)).toMatchObject({
+    code: 128,
+    stderr: expect.stringContaining('soon'),
+  });
+});
+
 it('status reads the reports once, however many configurations there are', async () => {
   for (const name of ['one', 'two']) await config('publish', name, 'pool=1', '-m', 'x');
   const range = vi.spyOn(Client.prototype, 'range');
