@@ -1,9 +1,10 @@
 /** Finds the problems whose code does not fit into the first screen: halted rollouts and agent problems. */
 import { effect } from '@preact/signals';
-import { findNodeProblems } from '../../model/fleet/node-problems.ts';
+import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import type { GroupProgress } from '../../model/rollouts/progress.ts';
 import { fromText, visible } from '../store/bytes.ts';
+import { mayRead } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
 import { isDeferredKnown } from './coverage.ts';
 import { phrase, plain } from './phrase.ts';
@@ -44,7 +45,7 @@ function findHalt(group: GroupProgress): Problem[] {
 
 function findAgentProblems(node: NodeStatus): Problem[] {
   const { name } = node;
-  return findNodeProblems(node).map(({ subject, reason }) => {
+  return findTeamProblems(node, (prefix) => mayRead(fromText(prefix))).map(({ subject, reason }) => {
     const sentence = phrase(t('*The agent on {name} has a problem* with {subject}'), {
       name,
       subject: visible(subject),

@@ -5,7 +5,7 @@
 
 import type { Command } from 'commander';
 import { shell } from '../../core/util/shell-words.ts';
-import { findNodeProblems } from '../../model/fleet/node-problems.ts';
+import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { checkRendered } from '../../model/fleet/rendered.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../model/fleet/service-status.ts';
@@ -69,7 +69,7 @@ async function failing(context: Context, service: string | undefined): Promise<v
   }
   // Without permission for a layout, a service in it would look empty.
   const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
-  const nodes = await findNodeTroubles(context, service);
+  const nodes = await findNodeTroubles(context, view, service);
   const groups = await findGroups(context, service);
   const troubles = [
     ...instances,
@@ -173,7 +173,7 @@ function linesOf(trouble: Trouble): string[] {
 }
 
 /** With `service`, only the nodes that had it, and its holds and problems. */
-async function findNodeTroubles(context: Context, service: string | undefined): Promise<Trouble[]> {
+async function findNodeTroubles(context: Context, view: View, service: string | undefined): Promise<Trouble[]> {
   const nodes = await readNodes(context);
   if (nodes === undefined) return [];
   const unreachable = nodes.filter(({ processes }) =>
@@ -195,7 +195,7 @@ async function findNodeTroubles(context: Context, service: string | undefined): 
         }),
     ),
     ...nodes.flatMap((node) =>
-      findNodeProblems(node)
+      findTeamProblems(node, (prefix) => wasRead(view, prefix))
         .filter(({ services }) => service === undefined || services.includes(service))
         .map(
           ({ subject, reason }): Trouble => ({ kind: 'problem', name: subject, host: node.name, reasons: [reason] }),

@@ -1,12 +1,25 @@
 /** The problems that a node's running processes report, or that their records show together. */
+import { FAILURES_PREFIX } from '../services/failure.ts';
 import { groupBy } from './group.ts';
 import type { ReportedProblem } from './node-record.ts';
 import type { NodeStatus, ProcessStatus } from './node-status.ts';
+import { DEFAULT_ROOTS } from './records.ts';
+
+const SERVICE_ROOTS = [...DEFAULT_ROOTS, FAILURES_PREFIX];
 
 export function findNodeProblems({ processes }: NodeStatus): ReportedProblem[] {
   const alive = processes.filter(({ state }) => state === 'alive');
   const namesakes = groupBy(alive, ({ process }) => process.replace(/#\d+$/, ''));
   return [...[...namesakes.values()].flatMap(findClones), ...alive.flatMap(({ problems = [] }) => problems)];
+}
+
+/** For a user who may read only some services. A problem that names no service concerns all of its node's. */
+export function findTeamProblems(node: NodeStatus, mayRead: (prefix: string) => boolean): ReportedProblem[] {
+  const problems = findNodeProblems(node);
+  if (SERVICE_ROOTS.some(mayRead)) return problems;
+  const isOwn = (service: string): boolean => SERVICE_ROOTS.some((root) => mayRead(`${root}${service}/`));
+  const onNode = node.processes.flatMap(({ services }) => Object.keys(services));
+  return problems.filter(({ services }) => (services.length > 0 ? services : onNode).some(isOwn));
 }
 
 /** Agents that register the same service from different addresses under one node name overwrite each other's keys. */

@@ -10,6 +10,7 @@ import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import { readMachineId } from '../../lib/host/machine-id.ts';
 import { HANDOVER_FILE } from '../state/lease-handover.ts';
 import { compareOrigin, type Machine, saveOrigin } from '../state/origin.ts';
+import { ADDRESS_FILE } from '../state/saved-address.ts';
 import { UsageError } from './context.ts';
 import { hostPart } from './values.ts';
 
@@ -36,8 +37,9 @@ export function nodeId(
   if (id !== stored) {
     try {
       mkdirSync(stateDir, { recursive: true });
-      // The leases are those of the previous node, whose agent may still use them.
-      if (origin === 'copied') rmSync(join(stateDir, HANDOVER_FILE), { force: true });
+      // The leases and the address are those of the previous node, whose agent may still use them.
+      for (const file of origin === 'copied' ? [HANDOVER_FILE, ADDRESS_FILE] : [])
+        rmSync(join(stateDir, file), { force: true });
       // Without the flush, a power loss could leave an empty file after the rename.
       writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
       renameSync(`${path}.tmp`, path);

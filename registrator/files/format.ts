@@ -24,7 +24,8 @@ export const isDefinitionFile = (name: string): boolean => isHcl(name) || format
 /** A write to a full disk leaves such a file, so it does not mean that its services are gone. */
 export const isEmpty = (text: string): boolean => text.trim() === '';
 export const EMPTY_FILE = 'the file is empty; restore it, or delete it to deregister its services';
-export const NO_DEFINITIONS = 'the file defines no services; restore it, or delete it to deregister its services';
+export const NO_DEFINITIONS =
+  'the file defines no services; restore it, or to deregister its services, delete it or write an empty list';
 
 export interface Definitions {
   /** Set for a file in Consul's format, which has no native `services`. */

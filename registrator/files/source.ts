@@ -44,6 +44,8 @@ const RESCAN_MS = 10_000;
 const RESCAN_ALONE_MS = 1_000;
 const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 const NOT_A_FILE = 'not a regular file; restore the file, or delete this path to deregister its services';
+const MAY_BE_TRUNCATED =
+  'the file is empty, and may have defined services before the agent started; restore it, delete it, or set --state-dir';
 
 export interface FileSourceOptions {
   folder: string;
@@ -67,7 +69,7 @@ interface KnownFile {
   written: readonly unknown[];
   consul?: ConsulFile | undefined;
   faults: readonly string[];
-  /** Why the file looks truncated, if it has no known services. */
+  /** Set if the file looks truncated, and its earlier services are unknown. */
   suspicion?: string | undefined;
   goneSinceMs: number | undefined;
 }
@@ -117,7 +119,7 @@ export class FileSource implements Source {
     return this.#listProblems(({ faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
   }
 
-  /** Includes empty files without known services, because an earlier agent process may have registered some. */
+  /** Without a state directory, includes the files that were empty at startup, because an earlier agent process may have registered some. */
   get problems(): ReportedProblem[] {
     return this.#listProblems((file) => (file.suspicion === undefined ? file.faults : [file.suspicion]));
   }
@@ -356,8 +358,10 @@ export class FileSource implements Source {
       if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
       if (!this.#closed) this.#adopt(name, file, found);
       // Consul's files may hold only settings.
-      file.suspicion = isEmpty(text) || (isBlank && found.consul === undefined) ? reason : undefined;
-      if (file.suspicion !== undefined) this.#log.warn({ file: path }, 'service file is empty');
+      const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
+      if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
+      const hasUnknownPast = this.#options.stateDir === undefined && (!this.#ready || file.suspicion !== undefined);
+      file.suspicion = looksTruncated && hasUnknownPast ? MAY_BE_TRUNCATED : undefined;
       file.stamp = stamp;
     } catch (error) {
       if (mayGrow) return false;

@@ -5,11 +5,11 @@ import { isString, objectOf } from '../../model/json.ts';
 import type { HostNetwork } from '../address/host-network.ts';
 import { type AddressRule, ruleText } from '../address/rules.ts';
 
-const FILE = 'host-address';
+export const ADDRESS_FILE = 'host-address';
 
 /** Resumes the address that was saved with the same rules. Returns a function that saves the address after a change. */
 export function keepAddress(stateDir: string, addressRules: readonly AddressRule[], network: HostNetwork): () => void {
-  const path = join(stateDir, FILE);
+  const path = join(stateDir, ADDRESS_FILE);
   const rules = addressRules.map(ruleText).join(',');
   let stored = readStored(path);
   const saved = objectOf(stored);

@@ -4,7 +4,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import { Client } from '../../client/index.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import { NODE_PROBLEMS_MAX, writeNodeRecord } from '../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { startAgent } from '../../registrator/agent.ts';
 import { apiSources } from '../../registrator/consul/agent/sources.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
@@ -103,6 +105,15 @@ describe.concurrent('a broken definition', () => {
     const { agent } = await node.start();
     await context.expect.poll(() => node.run('failing'), POLL).toContain('a.toml on stateless\n  the file is empty');
     context.expect(agent.definitionErrors()).toEqual([]);
+  });
+
+  it('is not a placeholder that is known to have had no services', async (context) => {
+    const node = await openNode(context, 'placeholder');
+    await writeFile(join(node.files, 'consul.hcl'), '');
+    await writeFile(join(node.files, 'broken.toml'), '[[service');
+    await node.start();
+    await context.expect.poll(() => node.run('failing'), POLL).toContain('broken.toml on placeholder');
+    context.expect(await node.run('failing')).not.toContain('consul.hcl on placeholder');
   });
 
   it('is restored if the file cannot be opened', async (context) => {
@@ -216,6 +227,19 @@ it('limits the problems in a node record, and keeps the services of the others',
   const stored = JSON.parse(writeNodeRecord({ ...EMPTY_RECORD, problems })).problems;
   expect(stored).toHaveLength(NODE_PROBLEMS_MAX);
   expect(stored.at(-1)).toMatchObject({ subject: '81 more problems', services: expect.arrayContaining(['s99']) });
+});
+
+it("shows a team only the problems of its services, and its nodes' general ones", () => {
+  const problems = [['pay'], ['shop'], []].map((services) => ({ subject: services.join(), reason: 'x', services }));
+  const list = (running: string, readable: string): string[] => {
+    const node = { processes: [{ state: 'alive', process: 'agent', services: { [running]: 1 }, problems }] };
+    return findTeamProblems(node as unknown as NodeStatus, (prefix) => prefix.startsWith(readable)).map(
+      ({ subject }) => subject,
+    );
+  };
+  expect(list('pay', '/services/')).toEqual(['pay', 'shop', '']);
+  expect(list('pay', '/services/shop/')).toEqual(['shop']);
+  expect(list('shop', '/services/shop/')).toEqual(['shop', '']);
 });
 
 it('reports agents at different addresses that share a node ID, until only one is left', async ({ onTestFinished }) => {
