@@ -1,8 +1,10 @@
 /** Loads the values of a group's baseline, for an instance that starts while a change is untested or halted. */
 import { type ByteString, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import { loadRelease } from '../../model/releases/assignment.ts';
+import { releaseKey } from '../../model/releases/key-layout.ts';
+import { parseRelease } from '../../model/releases/release.ts';
 import { decodeValues } from '../../model/releases/values.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
+import { readIfPermitted } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../api.ts';
 import { ClientStore } from '../model-store.ts';
 import { readAll } from '../pages.ts';
@@ -10,8 +12,6 @@ import { isHistoryLost, readStamps, toKeyRange } from './stamps.ts';
 
 export interface BaselineValues {
   readonly change: Change;
-  /** False if a release stands in for compacted history, so that drift is missing. */
-  readonly isExact: boolean;
   /** By full key. */
   readonly values: ReadonlyMap<ByteString, ByteString>;
 }
@@ -25,7 +25,6 @@ export async function loadBaseline(
   options: CallOptions,
 ): Promise<BaselineValues | undefined> {
   const values = new Map<ByteString, ByteString>();
-  let isExact = true;
   for (const range of Object.keys(change.stamps)) {
     const exact =
       (await readExact(client, range, change, 0, options)) ??
@@ -34,10 +33,9 @@ export async function loadBaseline(
       (await readExact(client, range, change, await findOldestRevision(client, range, options), options));
     const pairs = exact ?? (await readReleased(client, range, change, options));
     if (pairs === undefined) return undefined;
-    isExact &&= exact !== undefined;
     for (const [key, value] of pairs) values.set(key, value);
   }
-  return { change, isExact, values };
+  return { change, values };
 }
 
 /** Only a watch tells where the history starts. Resolves with 0 if nothing was compacted. */
@@ -84,9 +82,12 @@ async function readReleased(
   const [prefix, number] = Object.entries(change.releases).find(([each]) => range.startsWith(each)) ?? [];
   if (prefix === undefined || !number) return undefined;
   const [bytes, start] = [utf8ToByteString(prefix), utf8ToByteString(range)];
-  const release = await loadRelease(new ClientStore(client, options), bytes, number);
-  if ('why' in release) return undefined;
-  return [...decodeValues(release, bytes)].filter(([key]) =>
+  const store = new ClientStore(client, options);
+  const [entry] = (await readIfPermitted(store, store.get([releaseKey(bytes, number)])))?.entries ?? [];
+  const pairs = [...decodeValues(entry && parseRelease(entry.value), bytes)].filter(([key]) =>
     range.endsWith('/') ? key.startsWith(start) : key === start,
   );
+  // Drift may have been the fix for a bad release.
+  const [modRevision, count] = change.stamps[range]!;
+  return entry !== undefined && modRevision <= entry.modRevision && count === pairs.length ? pairs : undefined;
 }

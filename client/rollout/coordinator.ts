@@ -5,7 +5,15 @@
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../lib/host/log.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
-import { decideBaseline, decideMove, decideTurn, findHalt, type StoredHalt } from '../../model/rollouts/decisions.ts';
+import {
+  decideBaseline,
+  decideMove,
+  decideTurn,
+  findHalt,
+  type Stoppage,
+  type StoredHalt,
+  trackStoppage,
+} from '../../model/rollouts/decisions.ts';
 import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { ABANDONED_REASON, type Turn } from '../../model/rollouts/records.ts';
@@ -42,6 +50,9 @@ export class Coordinator {
   #outdated: Values | undefined;
   /** By halt ID: this instance's local inputs when it learned of the halt. */
   #localInputs = new Map<string, string | undefined>();
+  /** The last halt that an edit on this host has ended. Hosts that have yet to get the edit record it again. */
+  #editedHalt: string | undefined;
+  #stopped: Stoppage | undefined;
 
   constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
     this.#client = client;
@@ -54,6 +65,7 @@ export class Coordinator {
   async reconcile(group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
     try {
       const hasChanged =
+        (await this.#keepHalt(group, options)) ||
         (await this.sweep(group, this.#instance.getState().wanted.change, options)) ||
         (await this.#recordFailure(group, options)) ||
         (await this.#recordBaseline(group, options)) ||
@@ -79,7 +91,7 @@ export class Coordinator {
     const { turn } = abandoned;
     if (
       turn !== undefined &&
-      !group.resumed.includes(turn.id) &&
+      !group.resumed?.includes(turn.id) &&
       (await this.#needsHalt(turn.change, group, options))
     ) {
       await this.#store.putHalt({ ...turn, reason: ABANDONED_REASON }, group, options);
@@ -105,10 +117,24 @@ export class Coordinator {
     wanted: Change | undefined,
     options: CallOptions,
   ): Promise<boolean> {
-    // Hosts may have different templates, so only an edit since the halt counts as a newer change.
-    const isEdited =
-      wanted !== undefined && ![halt.change.local, this.#localInputs.get(halt.id)].includes(wanted.local);
-    return isEdited || group.resumed.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
+    // Hosts may have different templates, so only one that is known to have changed counts as a newer change.
+    const before = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
+    if (wanted !== undefined && ![halt.change.local, before].includes(wanted.local) && this.#editedHalt !== halt.id) {
+      this.#editedHalt = halt.id;
+      return true;
+    }
+    return group.resumed?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
+  }
+
+  /** Records a halt again if it has ended although the values are the same, as after a secret was reencrypted. */
+  async #keepHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const state = this.#instance.getState();
+    const { change } = state.wanted;
+    this.#stopped = trackStoppage(this.#stopped, state, group, group.resumed);
+    if (this.#stopped === undefined || change === undefined) return false;
+    if (!(await this.#needsHalt(change, group, options))) return false;
+    await this.#store.putHalt({ ...this.#stopped.halt, change }, group, options);
+    return true;
   }
 
   async #needsHalt(change: Change, group: GroupSnapshot, options: CallOptions): Promise<boolean> {
@@ -121,7 +147,8 @@ export class Coordinator {
     if (failure === undefined || failure.halt === 'none') return false;
     const { change } = failure.values;
     if (failure.halt === 'recorded') {
-      if (findHalt(group, change) === undefined) this.#instance.dispatch({ kind: 'halt-lifted' });
+      if (findHalt(group, change) === undefined && this.#stopped === undefined)
+        this.#instance.dispatch({ kind: 'halt-lifted' });
       return false;
     }
     if (

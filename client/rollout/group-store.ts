@@ -33,8 +33,8 @@ import { del, get, present, put, unchanged, unchangedSince } from '../txn.ts';
 
 export interface GroupSnapshot extends Group {
   readonly revision: number;
-  /** The IDs of the halts that an operator has resumed. */
-  readonly resumed: readonly string[];
+  /** The IDs of the halts that an operator has resumed. Undefined if the user may not read them. */
+  readonly resumed: readonly string[] | undefined;
   /** Whether a held turn has lost its marker. */
   readonly hasAbandonedTurns: boolean;
   /** What the store has of this instance's own records. */
@@ -118,7 +118,7 @@ export class GroupStore {
         return halt?.change.track === nameOf(stored) ? { ...halt, revision: stored.mod_revision } : [];
       }),
       baselines: new Map(baselines.flatMap(toBaselineEntry)),
-      resumed: resume[0] === undefined ? [] : parseResumed(textOf(resume[0].value)),
+      resumed: this.#resumeKey === undefined ? undefined : resume.flatMap(({ value }) => parseResumed(textOf(value))),
       ticket: ticket[0],
       isTurnStored: ownHeld.length > 0,
       turnLease: ownAlive[0]?.lease,
@@ -189,8 +189,12 @@ export class GroupStore {
   }
 
   /** Also returns the baseline to the values before the failed change. Fails if the state has changed since `snapshot`. */
-  putHalt(halt: Halt, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    const { change, previous } = halt;
+  putHalt(
+    { id, instance, change, previous, reason }: Halt,
+    snapshot: GroupSnapshot,
+    options: CallOptions,
+  ): Promise<boolean> {
+    const halt = { id, instance, change, previous, reason };
     const writes = [put(this.#key('halts', change.track), encode(halt))];
     const stored = snapshot.baselines.get(change.track);
     if (stored === undefined || isSameChange(stored.change, change)) {

@@ -53,11 +53,13 @@ export interface RolloutOptions {
   onChange?(): void;
 }
 
+export type Fallback<T> = Offer<T> & { readonly isBaseline?: boolean };
+
 export interface StartOptions<T> {
   /** What the program already runs with, if it outlives this process. */
   readonly running?: Offer<T> | undefined;
   /** Interprets the group's baseline, or finds other values that have worked if there is none. */
-  loadFallback(baseline: BaselineValues | undefined): Promise<Offer<T> | undefined>;
+  loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<T> | undefined>;
 }
 
 type State<T> = InstanceState<PacedValues<T>>;
@@ -165,12 +167,24 @@ export class Rollout<T> {
 
   /** The program has exited by itself. Resolves with true if it should be started with {@link target}. */
   async noteExit(exit: Pick<Exit, 'reason' | 'isClean'>): Promise<boolean> {
+    const exitedId = this.state.target.id;
     const isRollingOut = await this.#isRollingOut();
     const isHalted = this.halt !== undefined;
     if (this.#unstamped !== undefined && this.#unstamped.id !== this.state.wanted.id)
       this.#dispatch({ kind: 'offer', values: toValues(this.#unstamped) });
     this.#dispatch({ kind: 'exited', ...exit, isRollingOut, isHalted });
-    return this.state.startedMs === undefined;
+    const { startedMs, target, wanted } = this.state;
+    if (
+      startedMs === undefined &&
+      target.id === wanted.id &&
+      target.id !== exitedId &&
+      this.state.failure === undefined
+    )
+      this.#options.log.warn(
+        { ...this.#name, reason: exit.reason },
+        'the previous values have failed; starting again with the newest',
+      );
+    return startedMs === undefined;
   }
 
   /** Leaves the group on purpose, which halts nothing. */
@@ -184,6 +198,7 @@ export class Rollout<T> {
     { running, loadFallback }: StartOptions<T>,
     call: CallOptions,
   ): Promise<Pick<State<T>, 'wanted' | 'target'> | undefined> {
+    const { log } = this.#options;
     if (newest.origin === undefined) return undefined;
     const change = await readChange(this.#client, this.#ranges, newest.origin, call);
     const wanted = toValues(newest, change);
@@ -200,10 +215,18 @@ export class Rollout<T> {
     }
     const baseline = start.change && (await loadBaseline(this.#client, start.change, call));
     const fallback = await loadFallback(baseline);
-    if (fallback === undefined || fallback.id === newest.id) return { wanted, target: wanted };
-    const cause = findHalt(group, change) ? 'the rollout is halted' : 'no instance has confirmed the newest ones yet';
-    this.#options.log.warn(this.#name, `starting with the group's previous values, because ${cause}`);
-    return { wanted, target: toValues(fallback, baseline?.isExact ? baseline.change : undefined) };
+    const isHalted = findHalt(group, change) !== undefined;
+    if (fallback === undefined || fallback.id === newest.id) {
+      if (isHalted)
+        log.warn(
+          this.#name,
+          'starting with the newest values although the rollout is halted, because no others are available',
+        );
+      return { wanted, target: wanted };
+    }
+    const cause = isHalted ? 'the rollout is halted' : 'no instance has confirmed the newest ones yet';
+    log.warn(this.#name, `starting with the group's previous values, because ${cause}`);
+    return { wanted, target: toValues(fallback, fallback.isBaseline ? baseline?.change : undefined) };
   }
 
   async #run(signal: AbortSignal): Promise<void> {

@@ -221,9 +221,15 @@ export class Pacing {
       running: isRunning ? existing : undefined,
       loadFallback: async (baseline) => {
         const files = baseline && (await renderBaseline(this.#units, newest.payload.files, baseline, this.#settings));
-        return files
-          ? { id: identifyFiles(files), payload: { files, releases: baseline.change.releases }, origin: undefined }
-          : existing;
+        const rendered = files && {
+          id: identifyFiles(files),
+          payload: { files, releases: baseline.change.releases },
+          origin: undefined,
+        };
+        // Only the files on disk can predate an edit of the templates.
+        const isBaseline = baseline?.change.local === newest.origin?.local;
+        const candidates = isBaseline ? [rendered && { ...rendered, isBaseline }, existing] : [existing, rendered];
+        return candidates.find((candidate) => candidate !== undefined && candidate.id !== newest.id);
       },
     });
     this.#isStarted = true;

@@ -30,6 +30,7 @@ import {
   templateFolder,
   watchFolders,
 } from '../resources/conf-folder.ts';
+import { findUnpacedEdit } from '../resources/paced-edits.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { dependencyOf } from '../services/service-reader.ts';
@@ -418,7 +419,7 @@ export class Renderer {
    */
   async #define(mirror: KeySource): Promise<void> {
     const { confDir, prefix = '', prefixMode = 'replace' } = this.#options;
-    const { resources, errors, warnings } = await loadResources({
+    const loaded = await loadResources({
       confDir,
       prefix,
       prefixMode,
@@ -426,6 +427,12 @@ export class Renderer {
       preview: this.#options.noop ?? false,
       environment: this.#options.environment,
     });
+    const { warnings } = loaded;
+    const deferred = loaded.resources.flatMap(
+      (resource) => findUnpacedEdit(this.#paced.get(resource.id)?.set.resource, resource) ?? [],
+    );
+    const errors = [...loaded.errors, ...deferred];
+    const resources = loaded.resources.filter((resource) => !deferred.some(({ file }) => file === resource.file));
     for (const { file, message } of warnings) {
       const told = this.#warnings.some((earlier) => earlier.file === file && earlier.message === message);
       if (!told) this.#log.warn({ file }, message);

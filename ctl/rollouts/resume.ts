@@ -32,7 +32,11 @@ async function resume(context: Context, args: readonly string[], flags: WaitFlag
   const halted = (await reader.read(prefix)).filter(({ halts }) => halts.length > 0);
   const own = halted.filter(({ halts }) => halts.some(({ record }) => record !== undefined));
   if (own.length === 0) {
-    const failure = new CommandError(`no rollout of ${shownKey(prefix)} is halted`);
+    const failure = new CommandError(
+      halted.length === 0
+        ? `no rollout of ${shownKey(prefix)} is halted`
+        : 'the halted rollout belongs to another prefix',
+    );
     if (halted[0] !== undefined) failure.hint = `a group belongs to its last prefix; run ${suggestResume(halted[0])}`;
     throw failure;
   }

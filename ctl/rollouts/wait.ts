@@ -7,6 +7,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { findDrift } from '../../model/releases/plan.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../model/releases/state.ts';
+import { Attendance } from '../../model/rollouts/attendance.ts';
 import { REPORT_DELAY_MS, type Tally, tallyRollout } from '../../model/rollouts/completion.ts';
 import type { GroupProgress } from '../../model/rollouts/progress.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
@@ -16,8 +17,9 @@ import { keyJson } from '../output/text.ts';
 import { openReader } from '../releases/releases.ts';
 import { timeoutOption } from '../services/wait-until.ts';
 import { listNames } from '../services/wording.ts';
-import { shellKey, shownKey } from '../state/change-text.ts';
+import { shownKey } from '../state/change-text.ts';
 import { plural } from '../state/plan.ts';
+import { suggestUndo } from './undo.ts';
 import { describeHalt, formatCount, suggestResume } from './wording.ts';
 
 const POLL_MIN_MS = 500;
@@ -35,6 +37,7 @@ export interface WaitFlags {
 interface Result extends Tally {
   readonly state: ReleaseState;
   readonly groups: readonly GroupProgress[];
+  readonly lost: readonly string[];
 }
 
 export function addWaitFlags(command: Command): Command {
@@ -55,6 +58,10 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
   const result = await poll(context, prefix, flags, bar).finally(() => bar.end());
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(prefix, result);
+  if (result.lost.length > 0)
+    context.warn(
+      `Warning: these instances stopped reporting, and may run the previous values:\n  ${printable(listNames(result.lost))}`,
+    );
   if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
   if (failure !== undefined) throw new CommandError(failure);
@@ -70,6 +77,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   const first = await reader.readConfiguration(prefix);
   const canary = flags.canary === undefined ? undefined : getCanaryRelease(first);
   const hasDrift = first.kind === 'unreleased' || findDrift(first).length > 0;
+  const attendance = new Attendance();
   const observe = async (): Promise<Result> => {
     const state = await reader.readState(prefix);
     if (getStableRelease(state) !== getStableRelease(first) || getCanaryRelease(state) !== getCanaryRelease(first))
@@ -81,10 +89,14 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     const stamps = await progress.readStamps(groups);
     const elapsedMs = performance.now() - startMs;
     const tally = tallyRollout({ groups, subscribers, stamps, canary, hasDrift, revision: first.revision, elapsedMs });
+    const exited = attendance.observe(tally, subscribers, elapsedMs);
     // Instances that take no turns start to report with the first release.
-    const isEarly =
-      tally.completion.kind === 'complete' && getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS;
-    return { ...tally, ...(isEarly && { completion: { kind: 'pending' } }), state, groups };
+    const isEarly = (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areStable(elapsedMs);
+    let { completion } = tally;
+    if (exited !== undefined)
+      completion = { kind: 'rejected', instance: exited, why: 'it has exited or become unreachable' };
+    else if (completion.kind === 'complete' && isEarly) completion = { kind: 'pending' };
+    return { ...tally, completion, state, groups, lost: [...attendance.lost] };
   };
   let last: Result | undefined;
   for (;;) {
@@ -102,15 +114,11 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   }
 }
 
-const countDone = ({ total, pending }: Tally): number => Math.max(0, total - pending.length);
-
 function showProgress(context: Context, bar: ProgressBar, result: Result, last: Result | undefined): void {
-  const [done, { total }] = [countDone(result), result];
-  if (last !== undefined && total < last.total)
-    context.warn(`Warning: ${plural(last.total - total, 'instance')} stopped reporting`);
+  const { updated: done, total } = result;
   if (total === 0) return;
   bar.show(done, total, String);
-  const isNews = last === undefined || done !== countDone(last) || total !== last.total;
+  const isNews = last === undefined || done !== last.updated || total !== last.total;
   // A pipeline's log has no progress bar.
   if (isNews && !('isTTY' in context.io.stderr && context.io.stderr.isTTY))
     context.warn(`Waiting: ${formatCount(done, total)} updated.`);
@@ -129,11 +137,10 @@ function describeSuccess({ groups, total, unpaced }: Result, elapsedMs: number):
 
 function explainFailure(prefix: ByteString, result: Result): string | undefined {
   const { completion, state, total, pending } = result;
-  const count = formatCount(countDone(result), total);
+  const count = formatCount(result.updated, total);
   const names = printable(listNames(pending));
-  const command = state.kind === 'canary' ? 'abort' : 'rollback';
-  const canUndo = state.kind === 'canary' || (state.kind === 'stable' && state.record.previous > 0);
-  const undo = canUndo ? `\n  To undo:      rosterctl config ${command} ${shellKey(prefix)}` : '';
+  const steps = suggestUndo(state, completion.kind === 'halted' ? completion.halt.record : undefined);
+  const undo = steps.map((step, index) => `\n  ${(index === 0 ? 'To undo:' : '').padEnd(14)}${step}`).join('');
   switch (completion.kind) {
     case 'complete':
       return undefined;
@@ -164,9 +171,10 @@ function toJson(prefix: ByteString, result: Result, elapsedMs: number): object {
     prefix: keyJson(byteStringToText(prefix)),
     release: getCanaryRelease(state) ?? getStableRelease(state),
     rollout: completion.kind === 'pending' ? 'timeout' : completion.kind,
-    updated: countDone(result),
+    updated: result.updated,
     total,
     pending,
+    lost: result.lost,
     uncoordinated: unpaced,
     instance,
     reason,

@@ -30,7 +30,11 @@ export type Completion =
 
 export interface Tally {
   readonly completion: Completion;
+  /** These two count processes. */
   readonly total: number;
+  readonly updated: number;
+  /** The names of all awaited instances. */
+  readonly names: ReadonlySet<string>;
   /** The names of the instances that are not known to run the new values. */
   readonly pending: readonly string[];
   /** The number of instances that take no turns. */
@@ -56,7 +60,22 @@ export function tallyRollout(observation: Observation): Tally {
   const pending = [
     ...new Set([...behind.map(({ instance }) => instance), ...[lagging, unconfirmable].flat().map(({ name }) => name)]),
   ];
-  const total = groups.flatMap(({ members }) => members.filter(isAwaited)).length + unpaced.length;
+  const members = groups.flatMap((group) => group.members.filter(isAwaited));
+  const names = new Set([...members.map(({ instance }) => instance), ...byName.keys()]);
+  const total = members.length + unpaced.length;
+  const [isBehind, isLagging, isPending] = [
+    new Set(behind),
+    new Set(lagging.map(({ name }) => name)),
+    new Set(pending),
+  ];
+  const outdated = groups.map(({ records }) => {
+    const found = records.filter((record) => isBehind.has(record) || isLagging.has(record.instance));
+    return new Set(found.map(({ keyName }) => keyName)).size;
+  });
+  const outstanding = outdated.reduce(
+    (sum, count) => sum + count,
+    unpaced.filter(({ name }) => isPending.has(name)).length,
+  );
 
   const unhealthy = new Set(
     behind.filter((each) => each.state === 'unhealthy' && hasRead(each)).map(({ instance }) => instance),
@@ -71,7 +90,14 @@ export function tallyRollout(observation: Observation): Tally {
     if (!isSettled || !pending.every((name) => stuck.has(name))) return { kind: 'pending' };
     return { kind: unhealthy.size > 0 ? 'unhealthy' : 'unconfirmable' };
   };
-  return { completion: decide(), total, pending, unpaced: unpaced.length };
+  return {
+    completion: decide(),
+    total,
+    updated: Math.max(0, total - outstanding),
+    names,
+    pending,
+    unpaced: unpaced.length,
+  };
 }
 
 /** A rejection by one of `stuck` does not stop the others. */

@@ -23,6 +23,26 @@ export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undef
   return change && halts.find((halt) => isStoppedBy(change, halt.change));
 }
 
+/** A halt, and the ID of the values that it keeps this instance from. */
+export interface Stoppage {
+  readonly halt: Halt;
+  readonly valuesId: string;
+}
+
+/** A stoppage ends only with a resume or with other values. `resumed` is undefined if the instance cannot see resumes. */
+export function trackStoppage(
+  known: Stoppage | undefined,
+  { wanted, target, failure }: InstanceState<Values>,
+  group: Group,
+  resumed: readonly string[] | undefined,
+): Stoppage | undefined {
+  if (resumed === undefined || (wanted.id === target.id && failure === undefined)) return undefined;
+  const current = group.halts.find(({ change }) => isSameChange(change, wanted.change));
+  const stoppage = current === undefined ? known : { halt: current, valuesId: wanted.id };
+  if (stoppage?.valuesId !== wanted.id || stoppage.halt.change.track !== wanted.change?.track) return undefined;
+  return resumed.includes(stoppage.halt.id) ? undefined : stoppage;
+}
+
 export type Move =
   | { readonly kind: 'stay'; readonly untilMs?: number }
   | { readonly kind: 'cure' }

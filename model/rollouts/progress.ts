@@ -2,7 +2,6 @@
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { Entry } from '../store.ts';
-import type { Change } from './change.ts';
 import {
   ABANDONED_REASON,
   formatGroupPrefix,
@@ -12,6 +11,7 @@ import {
   parseMember,
   parseRecordKey,
   parseTurn,
+  type Turn,
 } from './records.ts';
 
 export interface ReportedHalt {
@@ -20,14 +20,19 @@ export interface ReportedHalt {
   readonly reason: string;
   readonly revision: number;
   /** Undefined if the group belongs to another prefix, whose publishers can resume it. */
-  readonly record: { readonly id: string; readonly change: Change } | undefined;
+  readonly record: Turn | undefined;
+}
+
+export interface MemberRecord extends Member {
+  /** Tells the processes of one instance name apart. */
+  readonly keyName: string;
 }
 
 export interface GroupProgress extends GroupName {
   /** One for each process, sorted by name. */
   readonly members: readonly Member[];
   /** Includes the copies that members keep under their other prefixes, which have other stamps. */
-  readonly records: readonly Member[];
+  readonly records: readonly MemberRecord[];
   /** The restarts in progress. */
   readonly turns: number;
   readonly halts: readonly ReportedHalt[];
@@ -35,7 +40,7 @@ export interface GroupProgress extends GroupName {
 
 interface Collected extends GroupName {
   readonly members: Map<string, Member>;
-  readonly records: Member[];
+  readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
   readonly held: Map<string, ReportedHalt | undefined>;
   readonly alive: Set<string>;
@@ -64,7 +69,7 @@ export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
       if (member === undefined) continue;
       // Anyone who reads a shared prefix can write a copy, so only a key's own place identifies its group.
       const group = find(section === 'members' ? place : member);
-      group.records.push(member);
+      group.records.push({ ...member, keyName: name });
       group.hasOwnMembers ||= section === 'members';
       if (section === 'members' || !group.members.has(name)) group.members.set(name, member);
     } else if (section === 'alive') find(place).alive.add(name);

@@ -5,7 +5,7 @@ import { folderOf } from '../../client/config/config.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
 import type { Offer } from '../../client/rollout/offer.ts';
-import { Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
+import { type Fallback, Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { messageOf } from '../../lib/host/log.ts';
@@ -158,13 +158,13 @@ export class PacedUpdater extends Updater {
     return { ...offer, origin: { revision: keys.revision, canaries, releases } };
   }
 
-  async #loadFallback(baseline: BaselineValues | undefined): Promise<Offer<Configuration> | undefined> {
+  async #loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<Configuration> | undefined> {
     const interpret = async (keys: Snapshot | undefined, releases = {}): Promise<Offer<Configuration> | undefined> => {
       const environment = keys && (await this.config.toEnvironment(keys).catch(() => undefined));
       return environment && toOffer({ environment, releases, keys });
     };
     const loaded = baseline && (await interpret(this.#toSnapshot(baseline), baseline.change.releases));
-    return loaded ?? interpret(await this.config.readSnapshot());
+    return loaded ? { ...loaded, isBaseline: true } : interpret(await this.config.readSnapshot());
   }
 
   #toSnapshot({ change, values }: BaselineValues): Snapshot {

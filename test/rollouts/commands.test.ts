@@ -1,5 +1,6 @@
 /** What rosterctl says and does about the rollouts of real programs. */
 import { describe, expect, it, type TestContext } from 'vitest';
+import { rosterMain } from '../support/roster.ts';
 import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, until } from './fleet.ts';
 
 const UPDATED = /^Rolled out to \/config\/web\/: 2 of 2 instances updated \(\d+s\)\.$/m;
@@ -36,6 +37,7 @@ describe('rosterctl', CONCURRENT, () => {
       updated: 2,
       total: 2,
       pending: [],
+      lost: [],
       uncoordinated: 0,
       seconds: expect.any(Number),
     });
@@ -105,6 +107,56 @@ describe('rosterctl', CONCURRENT, () => {
     const rejected = await fleet.publish('30', 'token=sealed(k1.abc) --wait');
     expect(rejected).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected .*TOKEN is encrypted/s) });
     expect(await fleet.readServed()).toEqual(['20', '20', '20']);
+  });
+
+  it('keeps a halt through a change of other keys, and names the prefix to roll back', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.succeed('config publish /config/shared/ pool=10 other=1 -m Test');
+    await fleet.succeed(`config publish ${PREFIX} other=2 -m Test`);
+    // As on one host, the processes share a name.
+    await fleet.add('roster exec', 3, { prefixes: ['/config/shared/', PREFIX], flags: ['--instance', 'host'] });
+    await fleet.serves('10');
+    await until(async () => {
+      const members = await fleet.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
+      expect(members.match(/"state":"current"/g)).toHaveLength(3);
+    });
+    fleet.setFault('20', 'crashing');
+    const first = await fleet.ctl('config publish /config/shared/ pool=20 -m Test --wait');
+    expect(first.stderr).toContain('halted after 0 of');
+
+    // The later prefix overrides this key, so the environment stays the same.
+    await fleet.succeed('config publish /config/shared/ other=3 -m Test');
+    const second = await fleet.ctl(`config publish ${PREFIX} -m Again --wait`);
+    expect(second.stderr).toContain('halted after 0 of 3');
+    expect(second.stderr).toContain('To undo:      rosterctl config rollback /config/shared/ --to 1\n');
+    await fleet.succeed('config rollback /config/shared/ --to 1 --wait');
+    expect(fleet.namesOf('20')).toHaveLength(1);
+  });
+
+  it('does not confirm a release that crashes instances with --max-parallel 100%', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    const command = ['sh', '-c', 'test $POOL = 10 && exec sleep 3600; sleep 4; exit 3'];
+    const flags = `exec --endpoints ${fleet.endpoint} --config ${PREFIX} --max-parallel 100% --`.split(' ');
+    fleet.spawn(process.execPath, [rosterMain, ...flags, ...command]);
+    await until(async () => expect(await fleet.status()).toContain('running on 1 of 1'));
+    expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1 });
+  });
+
+  it('names an instance that stops reporting before it is updated', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    await fleet.add('roster exec', 1);
+    await fleet.settles();
+    const report = JSON.stringify({ runs: 1, labels: {}, process: 'p', node: 'n' });
+    await fleet.succeed(`put /_roster/subscribers/${PREFIX}frozen ${report}`);
+    const waiting = fleet.publish('20', '--wait -w json');
+    await fleet.serves('20');
+    await fleet.settles();
+    await fleet.succeed(`del /_roster/subscribers/${PREFIX}frozen`);
+    const { stdout, stderr } = await waiting;
+    expect(stderr).toMatch(/stopped reporting.*\n {2}frozen/);
+    expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost: ['frozen'] });
   });
 
   it('fails if no instance reports', async (context) => {

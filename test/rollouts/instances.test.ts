@@ -1,7 +1,7 @@
 /** How real instances take turns when they are signaled, restarted or added. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
-import { CONCURRENT, Fleet, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, type Instance, PREFIX, until } from './fleet.ts';
 
 describe('an instance', CONCURRENT, () => {
   it('is signaled in its turn with --max-parallel, and otherwise at once', async (context) => {
@@ -72,6 +72,41 @@ describe('a renderer', CONCURRENT, () => {
     await fleet.serves('20');
     const started = ['10', 'listening', '20', 'listening'].map((event) => `${waiting.name} ${event}`);
     expect(fleet.events.filter((line) => line.startsWith(waiting.name))).toEqual(started);
+  });
+
+  it('keeps its files and its command through edits that would take every host down', async (context) => {
+    requirePeers(context, 'curl');
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    await fleet.add('exec_cmd', 2, { deadline: '1h' });
+    await fleet.settles();
+    const edit = (name: string, suffix: string) =>
+      fleet.write(`${name}/templates/pool.tmpl`, `{{getv "${PREFIX}pool"}}${suffix}`);
+    fleet.setFault('10-bad', 'crashing');
+    for (const { name } of fleet.instances) edit(name, '-bad');
+    await until(async () => expect(await fleet.status()).toContain('halted'));
+    await fleet.serves('10');
+    for (const instance of fleet.instances) await fleet.restart(instance);
+    await fleet.serves('10');
+
+    // The host that still has the bad template must not try it when the other one gets the fix.
+    const [first, second] = fleet.instances as [Instance, Instance];
+    const readHalt = () =>
+      fleet.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/web/state/halts/ -w json`);
+    const revisionOf = async () => JSON.parse(await readHalt()).kvs[0].mod_revision;
+    const halted = await revisionOf();
+    edit(first.name, '-good');
+    await until(async () => expect(await revisionOf()).toBeGreaterThan(halted));
+    edit(second.name, '-good');
+    await fleet.serves('10-good');
+    expect(fleet.namesOf('10-bad')).toHaveLength(1);
+
+    await fleet.settles();
+    const { length } = fleet.events;
+    const resource = `${first.name}/conf.d/web.toml`;
+    fleet.write(resource, fleet.read(resource).replace('exec_cmd = "', 'exec_cmd = "false && '));
+    await first.actor.says('restart the renderers one at a time');
+    expect([await fleet.readServed(), fleet.events.length]).toEqual([['10-good', '10-good'], length]);
   });
 
   it.for(['service "web"', 'services'])('rejects max_parallel with {{range %s}}', async (call, context) => {

@@ -32,7 +32,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'forgives-disappearance',
-    patches: [{ file: COORDINATOR, find: '!group.resumed.includes(turn.id)', replace: 'false' }],
+    patches: [{ file: COORDINATOR, find: '!group.resumed?.includes(turn.id)', replace: 'false' }],
     faults: ['put', 'kill'],
     checker: 'containment',
   },
@@ -63,11 +63,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   {
     name: 'rewrite-clears-halt',
     patches: [
-      {
-        file: 'client/rollout/stamps',
-        find: '!(await hasSameValues(client, toKeyRange(range), change, options))',
-        replace: 'true',
-      },
+      { file: 'model/rollouts/ended-halts', find: 'now?.length !== before.length', replace: 'true' },
+      { file: DECISIONS, find: 'resumed === undefined ||', replace: 'true ||' },
     ],
     faults: ['put', 'rewrite'],
     checker: 'containment',

@@ -44,6 +44,7 @@ export class Checker implements Observer {
   #changedMs = 0;
   #hasBaseline = false;
   #wasCompacted = false;
+  #wasRewritten = false;
 
   constructor(store: Store, operator: Operator, policy: RolloutPolicy) {
     this.#store = store;
@@ -87,10 +88,13 @@ export class Checker implements Observer {
   /** Without the history, writing the same value again is a newer change. */
   noteRewrite(): void {
     this.#changedMs = nowMs();
+    this.#wasRewritten = true;
     if (this.#wasCompacted) this.noteChange();
   }
 
   noteCompaction(): void {
+    // A rewrite can precede the compaction.
+    if (this.#wasRewritten) this.noteChange();
     this.#wasCompacted = true;
     // Values that were never released exist only in the history.
     if (!this.#operator.values.every(isGood)) this.#hasBaseline = false;

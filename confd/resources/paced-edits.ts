@@ -1,0 +1,16 @@
+/** Finds the edits of a resource with `max_parallel` that would restart its service without a turn. */
+import { isDeepStrictEqual } from 'node:util';
+import { type Resource, ResourceError } from './template-resource.ts';
+
+function describeProcess({ reload: { action }, templates }: Resource): unknown {
+  return [action?.kind === 'child' ? [action.command, action.signal] : undefined, templates.map(({ dest }) => dest)];
+}
+
+/** Such an edit usually reaches all hosts at once, so the running definition stays until the renderer is restarted. */
+export function findUnpacedEdit(running: Resource | undefined, edited: Resource): ResourceError | undefined {
+  if (running === undefined || edited.rollout === undefined) return undefined;
+  if (isDeepStrictEqual(describeProcess(running), describeProcess(edited))) return undefined;
+  const reason =
+    'a new exec_cmd, reload_signal or dest cannot wait for its turn; restart the renderers one at a time to apply it';
+  return new ResourceError(edited.file, reason);
+}
