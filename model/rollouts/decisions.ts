@@ -37,7 +37,9 @@ export function trackStoppage(
   resumed: readonly string[] | undefined,
 ): Stoppage | undefined {
   if (resumed === undefined || (wanted.id === target.id && failure === undefined)) return undefined;
-  const current = group.halts.find(({ change }) => isSameChange(change, wanted.change));
+  // The keys may have been rewritten since this instance failed with them.
+  const own = failure?.values.id === wanted.id ? failure.values.change : undefined;
+  const current = group.halts.find(({ change }) => isSameChange(change, wanted.change) || isSameChange(change, own));
   const stoppage = current === undefined ? known : { halt: current, valuesId: wanted.id };
   if (stoppage?.valuesId !== wanted.id || stoppage.halt.change.track !== wanted.change?.track) return undefined;
   return resumed.includes(stoppage.halt.id) ? undefined : stoppage;
