@@ -320,16 +320,18 @@ export class ServiceCatalog {
   /** Called when a template has found no instances under a name. Searches until there are some. */
   watchVariants(): void {
     if (this.#isClosed || this.#givesUp) return;
-    this.#variantsTimer ??= setTimeout(async () => {
-      const isEmpty = (name: string): boolean =>
-        this.#needsVariants(name) && this.variantsOf(name).every((other) => this.select(other).length === 0);
-      for (const name of [...this.#feeds.keys()].filter(isEmpty)) {
-        // The feeds report an unreachable store, and the next search repeats this one.
-        if (await this.#findVariants(name).catch(() => false)) this.#pacer.add([name], true);
-      }
-      this.#variantsTimer = undefined;
-      if ([...this.#feeds.keys()].some(isEmpty)) this.watchVariants();
-    }, VARIANTS_INTERVAL_MS);
+    this.#variantsTimer ??= setTimeout(() => void this.#searchVariants(), VARIANTS_INTERVAL_MS);
+  }
+
+  async #searchVariants(): Promise<void> {
+    const isEmpty = (name: string): boolean =>
+      this.#needsVariants(name) && this.variantsOf(name).every((other) => this.select(other).length === 0);
+    for (const name of [...this.#feeds.keys()].filter(isEmpty)) {
+      // The feeds report an unreachable store, and the next search repeats this one.
+      if (await this.#findVariants(name).catch(() => false)) this.#pacer.add([name], true);
+    }
+    this.#variantsTimer = undefined;
+    if ([...this.#feeds.keys()].some(isEmpty)) this.watchVariants();
   }
 
   #publish({ lists, changes }: Settled): void {

@@ -56,9 +56,18 @@ export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
   const groups = new Map<string, Collected>();
   const find = ({ prefix, group }: GroupName): Collected => {
     const id = formatGroupPrefix({ prefix, group });
-    const empty = { members: new Map(), records: [], halts: [], held: new Map(), alive: new Set<string>() };
-    if (!groups.has(id)) groups.set(id, { prefix, group, ...empty, hasOwnMembers: false });
-    return groups.get(id)!;
+    const found: Collected = groups.get(id) ?? {
+      prefix,
+      group,
+      members: new Map(),
+      records: [],
+      halts: [],
+      held: new Map(),
+      alive: new Set(),
+      hasOwnMembers: false,
+    };
+    groups.set(id, found);
+    return found;
   };
   for (const { key, value, modRevision: revision } of entries) {
     const place = parseRecordKey(toText(key));

@@ -55,10 +55,11 @@ export interface RecordKey extends GroupName {
 export function parseRecordKey(key: string): RecordKey | undefined {
   const end = key.lastIndexOf(`/${GROUPS_DIRECTORY}`) + 1;
   if (!key.startsWith(SUBSCRIBERS_PREFIX) || end <= SUBSCRIBERS_PREFIX.length) return undefined;
-  const [, group, directory, name] = /^([^/]+)\/(.+\/)([^/]+)$/.exec(key.slice(end + GROUPS_DIRECTORY.length)) ?? [];
+  const [, group = '', directory, name = ''] =
+    /^([^/]+)\/(.+\/)([^/]+)$/.exec(key.slice(end + GROUPS_DIRECTORY.length)) ?? [];
   const section = (Object.keys(SECTIONS) as Section[]).find((each) => SECTIONS[each] === directory);
   if (section === undefined) return undefined;
-  return { prefix: key.slice(SUBSCRIBERS_PREFIX.length, end), group: decodeName(group!), section, name: name! };
+  return { prefix: key.slice(SUBSCRIBERS_PREFIX.length, end), group: decodeName(group), section, name };
 }
 
 /** Publishers cannot write among the reports, so they list the halts that they have resumed next to the releases. */

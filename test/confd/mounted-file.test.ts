@@ -44,7 +44,7 @@ it.for([
   ];
   const flags = ['--watch', '--interval', '1', '--confdir', shop.folder, '--node', shop.endpoint];
   const renderer = new Actor('unshare', [...mount, ...wrapper, process.execPath, rosterMain, 'confd', ...flags]);
-  onTestFinished(async () => void (await renderer.end('SIGKILL')));
+  onTestFinished(() => renderer.end('SIGKILL'));
   const soon = { interval: 20, timeout: 30_000 };
   await expect.poll(() => [shop.read('witness'), shop.lines('reloads').length], soon).toEqual(['1', 1]);
   // Only the periodic comparison restores a file. The second one starts after the first has ended.

@@ -239,7 +239,7 @@ it("keeps a team's values out of the reports on a prefix that it shares", async 
   await site.until('config status /config/common/', /rejected release 2.*rejected release 2/s);
   const { stdout } = await site.ctl('get --prefix /_roster/subscribers//config/common/');
   expect(stdout).not.toContain('hunter2');
-  expect(emitWarning.mock.calls.join()).toContain('hunter2 needs the safe mode');
+  expect(emitWarning.mock.calls.map(([warning]) => String(warning)).join()).toContain('hunter2 needs the safe mode');
 });
 
 it('rejects an invalid --promote-after in a plan, too', async () => {
