@@ -68,9 +68,9 @@ export class Coordinator {
         (await this.#keepHalt(group, options)) ||
         (await this.sweep(group, this.#instance.getState().wanted.change, options)) ||
         (await this.#recordFailure(group, options)) ||
-        (await this.#recordBaseline(group, options)) ||
+        (await this.#recordBaseline(this.#withoutEditedHalt(group), options)) ||
         (await this.#recordTurn(group, options));
-      return hasChanged ? undefined : await this.#move(group, options);
+      return hasChanged ? undefined : await this.#move(this.#withoutEditedHalt(group), options);
     } catch (error) {
       if (hasCode(error, 'LeaseNotFound')) this.#lease.abandon();
       throw error;
@@ -124,6 +124,15 @@ export class Coordinator {
       return true;
     }
     return group.resumed?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
+  }
+
+  /** A host that has the fix for a template need not wait until all others have it. */
+  #withoutEditedHalt(group: GroupSnapshot): GroupSnapshot {
+    const local = this.#instance.getState().wanted.change?.local;
+    return {
+      ...group,
+      halts: group.halts.filter(({ id, change }) => id !== this.#editedHalt || change.local === local),
+    };
   }
 
   /** Records a halt again if it has ended although the values are the same, as after a secret was reencrypted. */

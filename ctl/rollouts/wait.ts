@@ -92,10 +92,12 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     const exited = attendance.observe(tally, subscribers, elapsedMs);
     // Instances that take no turns start to report with the first release.
     const isEarly = (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areStable(elapsedMs);
+    const isDoubtful = !attendance.isLasting(tally, elapsedMs) && groups.length > 0;
     let { completion } = tally;
     if (exited !== undefined)
       completion = { kind: 'rejected', instance: exited, why: 'it has exited or become unreachable' };
-    else if (completion.kind === 'complete' && isEarly) completion = { kind: 'pending' };
+    else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && isDoubtful)
+      completion = { kind: 'pending' };
     return { ...tally, completion, state, groups, lost: [...attendance.lost] };
   };
   let last: Result | undefined;
@@ -155,6 +157,7 @@ function explainFailure(prefix: ByteString, result: Result): string | undefined 
     case 'no-instances':
       return `no instance reports on ${shownKey(prefix)}\n  The change is stored, but not confirmed.`;
     case 'pending':
+      if (total > 0 && pending.length === 0) return `timed out with ${count} updated, but not yet stable`;
       return `timed out with ${count} updated; the rollout continues${pending.length > 0 ? `\n  Waiting for ${names}.` : ''}`;
   }
 }

@@ -34,6 +34,7 @@ export function describeGroup(group: GroupProgress): string[] {
     return [
       `Rollout of ${name}: halted after ${count}.`,
       ...halts.map((halt) => `  ${describeHalt(halt)}.`),
+      ...listed(['restarting', 'unhealthy']),
       `  To continue:  ${suggestResume(group)}`,
     ];
   if (isRollingOut(group)) return [`Rollout of ${name}: ${count} updated.`, ...listed(['restarting', 'unhealthy'])];

@@ -3,10 +3,14 @@ import type { Subscriber } from '../releases/subscribers.ts';
 import type { Tally } from './completion.ts';
 import { DEFAULT_POLICY } from './policy.ts';
 
+/** Longer than the delay of a report. */
+const REJECTION_MS = 3_000;
+
 export class Attendance {
   /** The instances that stopped reporting before they were updated. They may have been stopped on purpose. */
   readonly lost = new Set<string>();
   #pending: readonly string[] = [];
+  #rejection: { readonly instance: string | undefined; readonly sinceMs: number } = { instance: undefined, sinceMs: 0 };
   /** By name: the processes of the instances that restart at once, and since when they have run the new release. */
   readonly #restarted = new Map<string, { readonly processes: readonly string[]; readonly sinceMs: number }>();
 
@@ -26,6 +30,13 @@ export class Attendance {
       if (known !== undefined) this.#restarted.set(name, { ...known, sinceMs: nowMs });
     }
     return [...this.#restarted].find(([, known]) => !known.processes.every((process) => processes.has(process)))?.[0];
+  }
+
+  /** A paced instance withdraws a rejection a moment after it has succeeded, so only a lasting one counts. */
+  isLasting({ completion }: Tally, nowMs: number): boolean {
+    const instance = completion.kind === 'rejected' ? completion.instance : undefined;
+    if (instance !== this.#rejection.instance) this.#rejection = { instance, sinceMs: nowMs };
+    return nowMs - this.#rejection.sinceMs >= REJECTION_MS;
   }
 
   /** Whether the instances that restart at once have outlasted the time that a turn would have given them to fail. */

@@ -106,10 +106,13 @@ export class PacedUpdater extends Updater {
   protected override report(): void {
     if (this.applied === undefined) return;
     const { config } = this;
-    const { target, failure } = this.#rollout.state;
+    const { target, failure, phase } = this.#rollout.state;
     const isServing = this.isServing(target.payload.environment);
     if (failure === undefined && (!isServing || this.runs(config.value))) {
       if (isServing) config.evaluation?.report();
+      // An instance that stays unhealthy keeps the new values, so it no longer runs its previous release either.
+      else if (phase.kind === 'curing')
+        for (const prefix of this.#prefixes) config.reportOutcome(prefix, { runs: 0, rejection: undefined });
       return;
     }
     for (const prefix of this.#prefixes) {

@@ -2,7 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeUtf8 } from '../../model/byte-text.ts';
 import { parseReport } from '../../model/releases/subscribers.ts';
+import { Attendance } from '../../model/rollouts/attendance.ts';
 import { matchesStamps, type Stamps } from '../../model/rollouts/change.ts';
+import type { Tally } from '../../model/rollouts/completion.ts';
 import { countAllowedTurns, parseParallelism } from '../../model/rollouts/policy.ts';
 import { summarizeRollouts } from '../../model/rollouts/progress.ts';
 import {
@@ -89,4 +91,19 @@ it.each([
 
 it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s"', (text) => {
   expect(parseParallelism(text)).toBeUndefined();
+});
+
+it('--wait ignores a rejection that an instance withdraws within seconds', () => {
+  const attendance = new Attendance();
+  const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
+  const rejected: Tally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };
+  const pending: Tally = { ...base, completion: { kind: 'pending' } };
+  const polls = [
+    [rejected, 10_000],
+    [rejected, 11_000],
+    [pending, 12_000],
+    [rejected, 14_000],
+    [rejected, 17_000],
+  ] as const;
+  expect(polls.map(([tally, nowMs]) => attendance.isLasting(tally, nowMs))).toEqual([false, false, false, false, true]);
 });

@@ -49,6 +49,21 @@ describe('an instance', CONCURRENT, () => {
   );
 });
 
+it('restarts an unhealthy instance first, and credits it with no release', CONCURRENT, async (context) => {
+  const fleet = await Fleet.start(context);
+  await fleet.publish('10');
+  await fleet.add('roster exec', 1);
+  await fleet.add('roster exec', 1, { deadline: '2s' });
+  await fleet.serves('10');
+  const [, sick] = fleet.instances as [Instance, Instance];
+  for (const pool of ['10', '20']) fleet.setFault(pool, 'hanging');
+  await fleet.restart(sick);
+  await until(async () => expect(await fleet.status()).toContain('web-2 is unhealthy'));
+  await fleet.publish('20');
+  await until(() => expect(fleet.namesOf('20')[0]).toBe('web-2'));
+  await until(async () => expect(await fleet.status()).not.toContain('web-2 is running release'));
+});
+
 describe('a renderer', CONCURRENT, () => {
   it('still waits for its turn after a restart', async (context) => {
     requirePeers(context, 'curl');
@@ -91,12 +106,9 @@ describe('a renderer', CONCURRENT, () => {
 
     // The host that still has the bad template must not try it when the other one gets the fix.
     const [first, second] = fleet.instances as [Instance, Instance];
-    const readHalt = () =>
-      fleet.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/web/state/halts/ -w json`);
-    const revisionOf = async () => JSON.parse(await readHalt()).kvs[0].mod_revision;
-    const halted = await revisionOf();
     edit(first.name, '-good');
-    await until(async () => expect(await revisionOf()).toBeGreaterThan(halted));
+    await fleet.serves('10-good', '10');
+    await until(async () => expect(await fleet.status()).toContain('halted after 1 of 2'));
     edit(second.name, '-good');
     await fleet.serves('10-good');
     expect(fleet.namesOf('10-bad')).toHaveLength(1);
