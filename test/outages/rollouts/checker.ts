@@ -45,6 +45,7 @@ export class Checker implements Observer {
   #hasBaseline = false;
   #wasCompacted = false;
   #wasRewritten = false;
+  #wasRestored = false;
 
   constructor(store: Store, operator: Operator, policy: RolloutPolicy) {
     this.#store = store;
@@ -58,7 +59,9 @@ export class Checker implements Observer {
     const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -CALM_MS) >= CALM_MS;
     this.#turns.set(instance, { value, isProtected });
     const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
-    const allowed = countAllowedTurns(this.#policy.maxParallel, this.instances.length);
+    // A restore revives the records of earlier processes, which count until their leases expire.
+    const size = Math.max(this.instances.length, this.#wasRestored ? this.#store.count(ROOT + SECTIONS.members) : 0);
+    const allowed = countAllowedTurns(this.#policy.maxParallel, size);
     check(
       names.length <= allowed,
       'parallelism',
@@ -112,6 +115,7 @@ export class Checker implements Observer {
     for (const turn of this.#turns.values()) turn.isProtected = false;
     this.#hasBaseline = false;
     this.#wasCompacted ||= isCompacted;
+    this.#wasRestored = true;
     this.#changedMs = nowMs();
     for (const value of this.#budgets.keys()) this.#grant(value, 1);
   }
