@@ -165,7 +165,8 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
         await dialog()
           .getByText(/^Rolling back: 60 of 1,?004 keys/)
           .waitFor();
-        await put(`${PREFIX}port`, '82');
+        // This key is in the second batch.
+        await put(`${PREFIX}k160`, '2');
       }
       await route.continue();
     });

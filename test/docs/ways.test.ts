@@ -17,7 +17,7 @@ it('the ways in docs/architecture.md lead through files that exist', () => {
         return files.map((file) => join(folder!, file));
       }),
   );
-  expect(ways).toHaveLength(7);
+  expect(ways).toHaveLength(8);
   for (const files of ways) expect(files.length).toBeGreaterThan(5);
   expect(ways.flat().filter((file) => !existsSync(join(root, file)))).toEqual([]);
 });
