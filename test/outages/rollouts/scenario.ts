@@ -72,6 +72,8 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
 
 async function checkEnd(world: World): Promise<void> {
   const { store, operator, checker, instances } = world.parts;
+  // Concurrent scale-downs can remove every instance.
+  if (!instances.some(({ isEnabled }) => isEnabled)) instances[0]!.boot();
   const converge = async (isDone: () => Promise<boolean>, state: string): Promise<void> => {
     await sleep(QUIET_MS);
     for (const endMs = nowMs() + SETTLE_MS; !(await isDone()); await sleep(5_000)) {
