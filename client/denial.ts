@@ -1,4 +1,4 @@
-/** The store's "permission denied" names no key. These functions find out which one is meant. */
+/** Detects missing permissions. The store's "permission denied" names no key, so these functions find out which one. */
 import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { byteStringToUtf8, prefixEnd } from '../core/util/bytes.ts';
 import type { RequestOp } from '../core/wire/messages.ts';
@@ -7,6 +7,9 @@ import type { KeyRange } from './key.ts';
 import { get } from './txn.ts';
 
 type Client = Pick<EtcdClient, 'txn'>;
+
+/** How long to wait after a denial before checking whether the permission has been granted. */
+export const DENIED_RETRY_MS = 60_000;
 
 export const isDenial = (error: unknown): error is RosterError =>
   error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED;

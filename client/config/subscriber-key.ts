@@ -5,14 +5,14 @@ import { Backoff } from '../../lib/host/wait.ts';
 import type { SubscriberReport } from '../../model/releases/report.ts';
 import type { Member } from '../../model/rollouts/records.ts';
 import type { EtcdClient } from '../api.ts';
-import { isDenial } from '../denial.ts';
+import { DENIED_RETRY_MS, isDenial } from '../denial.ts';
 import { KeptKeys } from '../presence/kept-keys.ts';
 import type { WantedPairs } from '../presence/lease-writer.ts';
 
 export const REPORT_TTL_SECONDS = 30;
 const RETRY_MIN_MS = 1_000;
 /** Users with the permissions of 0.2.0 are always denied, and should rarely ask. */
-const DENIED_RETRY_MS = 600_000;
+const DENIED_REPORT_RETRY_MS = 10 * DENIED_RETRY_MS;
 const RETRY_MAX_MS = 10_000;
 const PROCESS_ID = randomUUID();
 
@@ -71,6 +71,6 @@ class DenialBackoff extends Backoff {
   isDenied = false;
 
   override next(): number {
-    return this.isDenied ? DENIED_RETRY_MS : super.next();
+    return this.isDenied ? DENIED_REPORT_RETRY_MS : super.next();
   }
 }

@@ -6,6 +6,7 @@ import type { CatalogState, LostMarker } from '../../model/holds/catalog-state.t
 import { ALL_SERVICES, formatRange, RECORD_PREFIXES, type RecordRange } from '../../model/holds/hold-records.ts';
 import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
 import { HOLD_MS_MAX, WRITERS_PREFIX } from '../../model/services/hold-marker.ts';
+import { DENIED_RETRY_MS } from '../denial.ts';
 import { prefixRange } from '../key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror } from '../mirror/mirror.ts';
@@ -14,7 +15,6 @@ import { followLostMarkers } from './lost-markers.ts';
 
 /** For more services, the whole prefixes are mirrored instead. */
 export const SEPARATE_SERVICES_MAX = 16;
-export const DENIED_RETRY_MS = 60_000;
 
 export interface RecordMirrorParts {
   readonly client: MirrorClient;

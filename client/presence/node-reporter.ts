@@ -23,19 +23,19 @@ import {
 import { sha256 } from '../../model/sha256.ts';
 import type { CallOptions, EtcdClient } from '../api.ts';
 import type { Client } from '../client.ts';
+import { DENIED_RETRY_MS, isDenial } from '../denial.ts';
 import { RETRY_MAX_MS } from '../mirror/mirror.ts';
 import type { Readers } from '../mirror/report.ts';
 import { textOf } from '../text/entry.ts';
 import { absent, del, get, hasLease, pairAt, put } from '../txn.ts';
 import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
-import { hasCode, type WantedPairs } from './lease-writer.ts';
+import type { WantedPairs } from './lease-writer.ts';
 
 /** Limit on the processes with one name on one node. */
 export const NAMESAKES_MAX = 100;
 /** Also the minimum time between two changes of the record, except for its details. */
 const POLL_MS = 1_000;
 const RENEWAL_MS = NODE_RECORD_RENEWAL_SECONDS * 750;
-const DENIED_RETRY_MS = 60_000;
 
 type ReporterClient = EtcdClient & Pick<Client, 'leaseGrant' | 'leaseKeepAliveOnce' | 'leaseRevoke'>;
 
@@ -162,7 +162,7 @@ export class NodeReporter extends KeptKeys {
     const { log } = this.#options;
     if (cause instanceof RosterError && cause.status === GrpcStatus.ALREADY_EXISTS) return;
     this.#answeredWhileStaleMs = undefined;
-    this.#isDenied = hasCode(cause, 'PermissionDenied');
+    this.#isDenied = isDenial(cause);
     if (this.#isDenied && !this.#hasWarned) {
       const reason = `permission denied: the user needs readwrite permission on ${NODES_PREFIX}`;
       log.warn({ reason }, 'cannot report this node; rosterctl node list will not show its status');

@@ -4,7 +4,7 @@
  */
 
 import type { EtcdClient } from '../../client/api.ts';
-import { filterReadable, isDenial, rethrowNamed } from '../../client/denial.ts';
+import { DENIED_RETRY_MS, filterReadable, isDenial, rethrowNamed } from '../../client/denial.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RETRY_MIN_MS, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
@@ -31,8 +31,6 @@ import { parseState } from '../../model/releases/state.ts';
 import { inScope } from './scope.ts';
 import type { Overlay } from './stored-keys.ts';
 
-/** A renderer without permission to read releases asks again with backoff, up to this delay. */
-const DENIED_RETRY_MAX_MS = 60_000;
 /** Limit on the watches. With more, one for the records of all configurations is cheaper. */
 const RANGES_MAX = 20;
 /** etcd's limit on the operations of a transaction. */
@@ -79,7 +77,7 @@ export class CanaryOverlay {
   #canaryRevision = 0;
   #markKnown = () => {};
   #wasDenied = false;
-  readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MAX_MS);
+  readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MS);
   /** Resolves once the assignments are known, or the store has denied access to them. */
   readonly known: Promise<void>;
 

@@ -1,6 +1,6 @@
 /** Feeds both layouts of one service, or of all, into the renderer's catalog. */
 import { type CatalogReader, toStoredValue } from '../../client/holds/catalog-reader.ts';
-import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import { DENIED_RETRY_MS } from '../../client/denial.ts';
 import { prefixRange } from '../../client/key.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type MirrorClient, type MirrorUpdate, mirror, readConfirmed } from '../../client/mirror/mirror.ts';

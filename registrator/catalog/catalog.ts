@@ -4,7 +4,7 @@
  */
 
 import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
-import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import { DENIED_RETRY_MS } from '../../client/denial.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
 import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';

@@ -1,6 +1,6 @@
 /** The nodes of the catalog and their instances. It also works without read permission on the node records. */
 import { isDeepStrictEqual } from 'node:util';
-import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import { DENIED_RETRY_MS } from '../../client/denial.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';

@@ -5,8 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../client/api.ts';
-import { ignoreDenial, isDenial } from '../../client/denial.ts';
-import { DENIED_RETRY_MS } from '../../client/holds/record-mirrors.ts';
+import { DENIED_RETRY_MS, ignoreDenial, isDenial } from '../../client/denial.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
