@@ -151,7 +151,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
         );
       }
     }
-    for (const list of this.#lists()) for (const tracked of list.instances.values()) tracked.isFromDisk = false;
+    for (const list of this.#lists())
+      for (const tracked of list.instances.values()) this.#reader.state.confirm(tracked);
     this.#reader.settle();
     return this.#instances();
   }
@@ -163,7 +164,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   async #load(): Promise<void> {
     const saved = readSavedCatalog((await this.readSnapshot())?.catalog);
     if (!(saved instanceof InvalidRecord)) this.#reader.restore(saved, ({ name }) => name === this.name);
-    this.#wasMarked = this.#lists().some(({ instances }) => [...instances.values()].some(({ mark }) => mark));
+    this.#wasMarked = this.#lists().some(({ instances }) => [...instances.values()].some(({ isMarked }) => isMarked));
   }
 
   async #followLayout(root: string, signal: AbortSignal): Promise<void> {
@@ -204,7 +205,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
       return held ? this.#roots.length : Math.min(...records.map(({ prefix }) => this.#roots.indexOf(prefix)));
     };
     instances.sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
-    const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.mark !== undefined;
+    const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.isMarked === true;
     this.#wasMarked ||= instances.some(isMarked);
     // The guard is not saved, so the file of a service without markers keeps the list from before it.
     const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));

@@ -229,9 +229,7 @@ export class CatalogReader {
   /** Resolves when the held instances have been probed and their markers read, or after a short wait. */
   async verified(lists: readonly InstanceList[]): Promise<void> {
     const isPending = (list: InstanceList): boolean =>
-      list.held.some(
-        (held) => !this.state.records.isAnswered(list.name) || (list.needsProbe(held) && !held.absence?.isProbed),
-      );
+      list.held.some((held) => !this.state.records.isAnswered(list.name) || (list.needsProbe(held) && !held.isProbed));
     const endMs = performance.now() + FIRST_PROBE_WAIT_MS;
     const { signal } = this.#stop;
     while (lists.some(isPending) && performance.now() < endMs && !signal.aborted) await sleep(BATCH_MS, signal);
@@ -249,7 +247,7 @@ export class CatalogReader {
   /** Not before the first list, which shows whether missing markers were lost in a reset. */
   #followSaved(): void {
     for (const { name, instances } of this.state.lists()) {
-      if ([...instances.values()].some(({ mark }) => mark !== undefined)) this.#leased.add(name);
+      if ([...instances.values()].some(({ isMarked }) => isMarked)) this.#leased.add(name);
     }
   }
 

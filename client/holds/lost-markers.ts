@@ -33,7 +33,7 @@ type ByWriter = Map<string, LostMarker[]>;
 export async function followLostMarkers(markers: readonly LostMarker[], parts: LostMarkerParts): Promise<void> {
   const byWriter: ByWriter = new Map();
   for (const each of markers) {
-    const prefix = formatWriterPrefix(each.mark.writer);
+    const prefix = formatWriterPrefix(each.origin.writer);
     const group = byWriter.get(prefix) ?? [];
     group.push(each);
     byWriter.set(prefix, group);
@@ -69,7 +69,7 @@ function findCovered({ key, value }: KeyValue, pending: ByWriter): LostMarker[] 
   const text = byteStringToUtf8(key);
   const markers = pending.get(text.slice(0, text.lastIndexOf('/') + 1));
   const record = markers && readWriterRecord(textOf(value));
-  return record === undefined ? [] : markers!.filter(({ mark }) => coversMarker(record, mark));
+  return record === undefined ? [] : markers!.filter(({ origin }) => coversMarker(record, origin));
 }
 
 /** The writer may have restored the marker together with its record, and that event arrives on another watch. */

@@ -4,7 +4,7 @@ import { isForbidden } from '../../lib/host/forbidden-address.ts';
 import { findLocalError } from '../../lib/host/local-errors.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import type { ProbeResult } from '../../model/holds/catalog-state.ts';
-import { type InstanceList, isHeld, type MissingInstance } from '../../model/holds/instance-list.ts';
+import type { InstanceList, MissingInstance } from '../../model/holds/instance-list.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 
 export const PROBE_INTERVAL_MS = 5_000;
@@ -113,7 +113,7 @@ export class Prober {
 /** Drops the instances that are no longer held at this address. Returns the number left. */
 function prune(target: Target): number {
   for (const [held, list] of target.instances) {
-    const isKept = list.instances.get(held.instance.id) === held && held.absence !== undefined && isHeld(held.absence);
+    const isKept = list.instances.get(held.instance.id) === held && held.isHeld;
     if (!isKept || formatEndpoint(held.instance) !== formatEndpoint(target)) target.instances.delete(held);
   }
   return target.instances.size;

@@ -18,9 +18,9 @@ export function toHoldStatus(lists: readonly InstanceList[]): HoldStatus[] {
   const services = new Map<string, { ids: Set<string>; sinceMs: number }>();
   for (const list of lists) {
     const { name } = list;
-    for (const { instance, absence } of list.listedHeld()) {
-      const { ids = new Set<string>(), sinceMs = absence.sinceMs } = services.get(name) ?? {};
-      services.set(name, { ids: ids.add(instance.id), sinceMs: Math.min(sinceMs, absence.sinceMs) });
+    for (const { instance, missingSinceMs } of list.listedHeld()) {
+      const { ids = new Set<string>(), sinceMs = missingSinceMs } = services.get(name) ?? {};
+      services.set(name, { ids: ids.add(instance.id), sinceMs: Math.min(sinceMs, missingSinceMs) });
     }
   }
   return [...services].map(([service, { ids, sinceMs }]) => {

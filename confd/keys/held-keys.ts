@@ -82,7 +82,7 @@ export class HeldKeys {
   /** Whether the rules for holds decide what happens if the key is missing. */
   isMarked(text: string): boolean {
     const key = splitInstanceKey(text);
-    return key !== undefined && this.#reader.state.findList(key)?.instances.get(key.id)?.mark !== undefined;
+    return key !== undefined && this.#reader.state.findList(key)?.instances.get(key.id)?.isMarked === true;
   }
 
   /** Must be called after each batch of keys. */
@@ -105,8 +105,8 @@ export class HeldKeys {
   #showSaved(): Change[] {
     const changes: (Change | undefined)[] = [];
     for (const list of this.#reader.state.lists()) {
-      for (const [id, { absence, record }] of list.instances) {
-        if (absence === undefined) changes.push(this.#parts.stored.set(formatKey(list, id), record.value));
+      for (const [id, { isMissing, record }] of list.instances) {
+        if (!isMissing) changes.push(this.#parts.stored.set(formatKey(list, id), record.value));
       }
     }
     return changes.filter((change) => change !== undefined);

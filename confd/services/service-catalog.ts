@@ -89,7 +89,7 @@ export class ServiceCatalog {
       onUpdate: (feed) => this.#update(feed),
       onLost: (tracked) => {
         // Otherwise, a saved instance without a marker would count as removed while the renderer was stopped.
-        tracked.isFromDisk = false;
+        this.#reader.state.confirm(tracked);
         for (const record of tracked.records) this.#lost.add(record);
       },
       onError: (error) => {
@@ -188,9 +188,9 @@ export class ServiceCatalog {
   heldIds(name: string): string[] {
     const list = this.#listOf(name);
     if (list === undefined) return [];
-    const held = new Set<TrackedInstance>(list.held.filter(({ absence }) => absence.isListed));
+    const held = new Set<TrackedInstance>(list.held.filter(({ isHidden }) => !isHidden));
     const isKept = (id: string, tracked: TrackedInstance): boolean =>
-      held.has(tracked) || (tracked.absence?.phase === 'new' && this.#isLost(list, id));
+      held.has(tracked) || (tracked.isUndecided && this.#isLost(list, id));
     return [...list.instances].filter(([id, tracked]) => isKept(id, tracked)).map(([id]) => id);
   }
 

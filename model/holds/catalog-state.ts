@@ -4,19 +4,13 @@
  */
 import { InvalidRecord } from '../invalid-record.ts';
 import { isUsable } from '../services/catalog.ts';
-import { MARKERS_PREFIX } from '../services/hold-marker.ts';
+import { MARKERS_PREFIX, type MarkerOrigin } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { readInstance } from '../services/layout.ts';
 import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from './hold-records.ts';
-import { type HoldPolicy, InstanceList, isHeld, type MissingInstance } from './instance-list.ts';
+import { type HoldPolicy, InstanceList, type MissingInstance } from './instance-list.ts';
 import { MarkerHorizon } from './marker-horizon.ts';
-import {
-  type CatalogInstance,
-  type Mark,
-  type Registration,
-  type StoredValue,
-  TrackedInstance,
-} from './tracked-instance.ts';
+import { type CatalogInstance, type Registration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
 
 /** An instance that a restore brought back counts only if it outlives this, which is several TTLs. */
 const UNPROVEN_MS = 120_000;
@@ -36,12 +30,14 @@ export type InstanceChange = readonly [before: CatalogInstance | undefined, afte
 export interface LostMarker {
   readonly list: InstanceList;
   readonly tracked: TrackedInstance;
-  readonly mark: Mark;
+  readonly origin: MarkerOrigin;
 }
 
 /** False once the marker has been written again or retracted, or the instance was released. */
-export function isStillLost({ list, tracked, mark }: LostMarker): boolean {
-  return tracked.mark === mark && mark.state === 'lost' && list.instances.get(tracked.instance.id) === tracked;
+export function isStillLost({ list, tracked, origin }: LostMarker): boolean {
+  return (
+    tracked.mark === origin && tracked.mark.state === 'lost' && list.instances.get(tracked.instance.id) === tracked
+  );
 }
 
 export interface Settled {
@@ -165,6 +161,11 @@ export class CatalogState {
     return [list, tracked];
   }
 
+  /** Treats a saved instance as one that the store has listed. Otherwise, it counts as removed if it has no marker. */
+  confirm(tracked: TrackedInstance): void {
+    tracked.isFromDisk = false;
+  }
+
   /** Forgets an instance that the reader no longer reads, or whose address has refused a connection. */
   release(list: InstanceList, tracked: TrackedInstance): void {
     if (list.instances.get(tracked.instance.id) !== tracked) return;
@@ -202,7 +203,7 @@ export class CatalogState {
         if (range.prefix !== MARKERS_PREFIX || mark === undefined || mark.state === 'retracted') continue;
         if (this.records.describeMarker(list.name, id).marker !== undefined) continue;
         mark.state = 'lost';
-        lost.push({ list, tracked, mark });
+        lost.push({ list, tracked, origin: mark });
       }
     }
     return lost;
@@ -210,7 +211,7 @@ export class CatalogState {
 
   retract(lost: LostMarker): void {
     if (!isStillLost(lost)) return;
-    lost.mark.state = 'retracted';
+    lost.tracked.mark!.state = 'retracted';
     this.#touch(lost.list, lost.tracked);
   }
 
@@ -258,7 +259,7 @@ export class CatalogState {
     for (const tracked of dirty) {
       const { absence, published } = tracked;
       const isKept = isMember(tracked);
-      const isListed = isKept && (absence === undefined || (isHeld(absence) && absence.isListed));
+      const isListed = isKept && (absence === undefined || (tracked.isHeld && absence.isListed));
       tracked.published = isListed ? tracked.view : undefined;
       if (tracked.published !== published) changes.push([published, tracked.published]);
       if (!isKept) this.#unindex(tracked.instance, tracked);

@@ -32,8 +32,6 @@ export interface ListFacts {
 export type InstanceFilter = (instance: Instance) => boolean;
 export type MissingInstance = TrackedInstance & { absence: Absence };
 
-export const isHeld = ({ phase, isReserve }: Absence): boolean => phase === 'held' || isReserve === true;
-
 const ALL: InstanceFilter = () => true;
 
 export class InstanceList {

@@ -119,6 +119,38 @@ export class TrackedInstance {
     return Math.min(this.#detailsUntilMs || Number.POSITIVE_INFINITY, this.unprovenUntilMs || Number.POSITIVE_INFINITY);
   }
 
+  get isMarked(): boolean {
+    return this.mark !== undefined;
+  }
+
+  get isMissing(): boolean {
+    return this.absence !== undefined;
+  }
+
+  /** Infinity if it is registered. */
+  get missingSinceMs(): number {
+    return this.absence?.sinceMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** It is missing, and the rules for holds have not decided on it, so only the guard can list it. */
+  get isUndecided(): boolean {
+    return this.absence?.phase === 'new';
+  }
+
+  /** For the whole service or as a reserve, whether or not it is hidden. */
+  get isHeld(): boolean {
+    return this.absence?.phase === 'held' || this.absence?.isReserve === true;
+  }
+
+  /** It is missing, and stays out of every list until a probe succeeds. */
+  get isHidden(): boolean {
+    return this.absence?.isListed === false;
+  }
+
+  get isProbed(): boolean {
+    return this.absence?.isProbed === true;
+  }
+
   /** Whether it is registered, usable and known to be more than a leftover. */
   get isServing(): boolean {
     return this.absence === undefined && isUsable(this.instance) && this.unprovenUntilMs === 0;
