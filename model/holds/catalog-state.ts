@@ -210,8 +210,9 @@ export class CatalogState {
   }
 
   retract(lost: LostMarker): void {
-    if (!isStillLost(lost)) return;
-    lost.tracked.mark!.state = 'retracted';
+    const { mark } = lost.tracked;
+    if (mark === undefined || !isStillLost(lost)) return;
+    mark.state = 'retracted';
     this.#touch(lost.list, lost.tracked);
   }
 
