@@ -64,6 +64,19 @@ export interface ReconcilerParts {
   markers?: MarkerOptions | undefined;
 }
 
+/**
+ * Why the store may differ from the reconciler's copy of it. Several states can apply at once. In none of them, a pass
+ * reads nothing. A state ends only when its remedy has succeeded, so a failed pass leaves it to the next one.
+ *
+ * - `unverified`: known keys may have changed, because a lease or marker is in doubt or the periodic comparison is due.
+ *   The pass reads them again.
+ * - `unlisted`: the leases may hold unknown keys, as after a write with an unknown outcome. The pass lists their keys.
+ * - `unswept`: a previous run may have left keys. The first pass that knows all services removes them.
+ * - `reset`: a restore or rebuild has lost acknowledged writes, and may have revived the keys of previous runs. The pass
+ *   discards the copy and continues as `unlisted` and `unswept`.
+ */
+type SyncState = 'unverified' | 'unlisted' | 'unswept' | 'reset';
+
 /** Limit on attempts in a row while other agents take over the keys that are being written. */
 const ATTEMPTS_MAX = 10;
 /** With more keys, the periodic comparison takes so long that changes interrupt it instead of waiting. */
@@ -92,17 +105,10 @@ export class Reconciler implements Writer {
   readonly #permissions: Permissions;
   readonly #inherited: Set<bigint>;
   readonly #previousRun: PreviousRun;
-  #sweepDue = true;
-  /** The leases of this agent may hold keys that it does not know about. */
-  #listDue = false;
-  /**
-   * When to list the keys again, in milliseconds since 1970; 0: never. A write with an unknown outcome has arrived by
-   * then, or never will.
-   */
-  #relistAtMs = 0;
-  #verifyDue = true;
+  readonly #states = new Set<SyncState>(['unverified', 'unswept']);
+  /** By this `Date.now()`, a write with an unknown outcome has arrived or never will, so keys are listed again. */
+  #relistAtMs: number | undefined;
   #verifiedMs = performance.now();
-  #wasReset = false;
   #trouble = '';
   #finished: Promise<void> | undefined;
 
@@ -112,7 +118,7 @@ export class Reconciler implements Writer {
     this.#parts = parts;
     this.#scheduler = new PassScheduler(options, this.#stopping.signal);
     const onDoubt = (): void => {
-      this.#verifyDue = true;
+      this.#states.add('unverified');
       this.trigger();
     };
     this.#leases = new Leases(registry, options, log, onDoubt, (error) => this.#unreachable(error));
@@ -127,16 +133,14 @@ export class Reconciler implements Writer {
     this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
     this.#inherited = new Set(options.inheritedLeases);
     this.#previousRun = new PreviousRun(registry, options, this.#leases);
-    const onReset = (): void => {
-      this.#wasReset = true;
-    };
+    const onReset = (): void => void this.#states.add('reset');
     const onRetry = (): void => this.trigger();
     this.#markers = parts.markers && new Markers(parts.markers, log, { onReset, onRetry });
     this.#announcer = new Announcer(log, onChange);
     const { signal } = this.#stopping;
     const { callTimeoutMs, hostname } = options;
     const onUncertain = (): void => {
-      this.#listDue = true;
+      this.#states.add('unlisted');
       this.#relistAtMs = Date.now() + 2 * callTimeoutMs;
     };
     const stored = this.#stored;
@@ -195,7 +199,7 @@ export class Reconciler implements Writer {
     this.#watches.close();
     this.#markerWatch.close();
     // A write that is still in flight could add a key that the successor never learns about.
-    const canHandOver = mode !== 'release' && Date.now() >= this.#relistAtMs;
+    const canHandOver = mode !== 'release' && Date.now() >= (this.#relistAtMs ?? 0);
     const leases = canHandOver ? this.leaseIds : [];
     await this.#release(mode);
     return leases;
@@ -226,8 +230,7 @@ export class Reconciler implements Writer {
     this.#trouble = refusalText(error);
     this.#parts.log.warn({ reason: this.#trouble }, 'the cluster is unreachable; retrying');
     // The next pass must read something, because only an answer shows that the outage is over.
-    if (this.#stored.pairs.size > 0) this.#verifyDue = true;
-    else this.#listDue = true;
+    this.#states.add(this.#stored.pairs.size > 0 ? 'unverified' : 'unlisted');
     this.trigger();
   }
 
@@ -237,10 +240,12 @@ export class Reconciler implements Writer {
     for (;;) {
       const isPeriodic = (await this.#scheduler.next()) === 'periodic';
       if (signal.aborted) return;
-      this.#verifyDue ||= performance.now() - this.#verifiedMs > this.#options.verifyMs + UNVERIFIED_MS_MAX;
-      const verify = isPeriodic || this.#verifyDue || this.#listDue;
+      const isOverdue = performance.now() - this.#verifiedMs > this.#options.verifyMs + UNVERIFIED_MS_MAX;
+      if (isOverdue) this.#states.add('unverified');
+      const verify = isPeriodic || this.#states.has('unverified') || this.#states.has('unlisted');
       try {
-        if (isPeriodic) await this.#verifyPeriodically();
+        if (isPeriodic && this.#stored.pairs.size > BLOCKING_VERIFY_KEYS_MAX) await this.#verifyWhileIdle();
+        else if (isPeriodic) this.#states.add('unverified');
         await this.#passWithoutDenied(verify);
         backoff.reset();
         if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
@@ -252,10 +257,7 @@ export class Reconciler implements Writer {
         if (!(error instanceof RosterError)) throw error;
         this.trigger();
         const waitMs = Math.round(backoff.next());
-        const reason = refusalText(
-          error,
-          this.#permissions.layouts.current.map(({ root }) => root),
-        );
+        const reason = refusalText(error, this.#roots);
         const level = reason === this.#trouble ? 'debug' : 'warn';
         this.#trouble = reason;
         this.#parts.log[level]({ reason, waitMs }, 'cannot update registrations in the store; retrying');
@@ -264,19 +266,15 @@ export class Reconciler implements Writer {
     }
   }
 
-  async #verifyPeriodically(): Promise<void> {
-    if (this.#stored.pairs.size <= BLOCKING_VERIFY_KEYS_MAX) {
-      this.#verifyDue = true;
-      return;
-    }
+  async #verifyWhileIdle(): Promise<void> {
     try {
       await this.#scheduler.runWhileIdle((signal) =>
-        this.#compare(this.#permissions.listEntries(), false, true, this.#callOptions(signal)),
+        this.#compare(this.#permissions.listEntries(), { verify: true, relist: false }, this.#callOptions(signal)),
       );
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       // The pass repeats the comparison, and handles outages and denials.
-      this.#verifyDue = true;
+      this.#states.add('unverified');
     }
   }
 
@@ -293,7 +291,7 @@ export class Reconciler implements Writer {
         await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
         throw error;
       });
-    if (isVerifying && (await this.#permissions.layouts.recheck(this.#callOptions()))) this.#verifyDue = true;
+    if (isVerifying && (await this.#permissions.layouts.recheck(this.#callOptions()))) this.#states.add('unverified');
     // Constant changes postpone the periodic comparison, but must not keep a service out.
     await this.#permissions.services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
     let { isComplete, desired } = await this.#readDesired();
@@ -316,7 +314,7 @@ export class Reconciler implements Writer {
     await this.#markers?.publish(desired, pairs, { isComplete, isVerifying }, this.#callOptions());
     const sentinelKey = this.#markers?.sentinelKey;
     this.#markerWatch.update(new Map(sentinelKey === undefined ? [] : [[sentinelKey, {}]]));
-    if (isComplete) await this.#sweep(desired);
+    if (isComplete && this.#states.has('unswept')) await this.#sweep(desired);
   }
 
   /**
@@ -381,7 +379,7 @@ export class Reconciler implements Writer {
   }
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
-    if (this.#sweepDue) this.#previousRun.note(this.#stored.pairs);
+    if (this.#states.has('unswept')) this.#previousRun.note(this.#stored.pairs);
     return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // The record of the previous run stays until the checks have a result.
@@ -392,44 +390,36 @@ export class Reconciler implements Writer {
   }
 
   async #read(desired: ReadonlyMap<string, Entry>): Promise<void> {
-    const relist = this.#relistAtMs !== 0 && Date.now() >= this.#relistAtMs;
-    const verify = this.#verifyDue;
-    // A doubt that arises during the read needs another one.
-    this.#verifyDue = false;
+    const relist = this.#relistAtMs !== undefined && Date.now() >= this.#relistAtMs;
+    // Cleared first, because a doubt that arises during the read needs another one.
+    const verify = this.#states.delete('unverified');
     try {
-      await this.#compare(desired, relist, verify, this.#callOptions());
+      await this.#compare(desired, { verify, relist }, this.#callOptions());
     } catch (error) {
-      this.#verifyDue ||= verify;
+      if (verify) this.#states.add('unverified');
       throw error;
     }
   }
 
   async #compare(
     desired: ReadonlyMap<string, Entry>,
-    relist: boolean,
-    verify: boolean,
+    { verify, relist }: { verify: boolean; relist: boolean },
     options: CallOptions,
   ): Promise<void> {
     if (verify || this.#trouble !== '') await this.#markers?.verify(options);
-    if (this.#wasReset) {
-      this.#wasReset = false;
-      // A restore can bring back the keys of previous runs, which must be taken over or removed as at startup.
-      this.#sweepDue = true;
+    if (this.#states.delete('reset')) {
+      this.#states.add('unlisted').add('unswept');
       this.#previousRun.addLeases(this.#leases.ids);
-      this.#listDue = true;
       this.#stored.forgetAll();
     }
-    if (this.#listDue || relist) {
+    if (this.#states.has('unlisted') || relist) {
       const leases = this.#leases.live.map(({ id }) => id);
       const keys = (await listLeasedKeys(this.#parts.registry, leases, options)).filter(
-        (key) =>
-          isManaged(key) &&
-          !isRecordKey(key) &&
-          this.#permissions.layouts.current.some(({ root }) => key.startsWith(root)),
+        (key) => isManaged(key) && !isRecordKey(key) && this.#roots.some((root) => key.startsWith(root)),
       );
       await this.#stored.verify(desired, options, keys);
-      this.#listDue = false;
-      if (relist) this.#relistAtMs = 0;
+      this.#states.delete('unlisted');
+      if (relist) this.#relistAtMs = undefined;
     } else if (verify) {
       await this.#stored.verify(desired, options);
       await this.#rivals.look(options);
@@ -438,7 +428,6 @@ export class Reconciler implements Writer {
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
-    if (!this.#sweepDue) return;
     const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
     // The failure records of current instances are continued.
     const continued = new Set(this.#parts.records?.restorable());
@@ -448,7 +437,11 @@ export class Reconciler implements Writer {
       if (group.length === 0 || !(await this.#transactions.write(group).catch(ignoreDenial))) continue;
       this.#parts.log.info({ keys: group.map(({ key }) => key) }, 'removed keys left by a previous run');
     }
-    this.#sweepDue = false;
+    this.#states.delete('unswept');
+  }
+
+  get #roots(): string[] {
+    return this.#permissions.layouts.current.map(({ root }) => root);
   }
 
   #callOptions(signal = this.#stopping.signal): CallOptions {
