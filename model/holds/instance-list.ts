@@ -1,7 +1,8 @@
 /** The instances of one service, and the rules that decide which of the missing ones stay listed. */
 import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
-import { listGroups, Shortage } from './reserves.ts';
+import { listServedGroups } from './groups.ts';
+import { Shortage } from './reserves.ts';
 import type { Absence, CatalogInstance, TrackedInstance } from './tracked-instance.ts';
 import { Vacancies } from './vacancies.ts';
 
@@ -88,8 +89,8 @@ export class InstanceList {
   listedHeld(): MissingInstance[] {
     const listed = new Set(this.selectHeld());
     const others = this.#held.filter((each) => each.absence.isListed && !listed.has(each));
-    for (const group of new Set(others.flatMap(({ instance }) => listGroups(instance)))) {
-      for (const each of this.selectHeld((instance) => listGroups(instance).includes(group))) listed.add(each);
+    for (const group of new Set(others.flatMap(({ instance }) => listServedGroups(instance)))) {
+      for (const each of this.selectHeld((instance) => listServedGroups(instance).includes(group))) listed.add(each);
     }
     return [...listed];
   }

@@ -4,7 +4,7 @@ import { isUsable } from '../services/catalog.ts';
 import type { HoldMarker, MarkerOrigin } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
-import { listGroups } from './reserves.ts';
+import { listServedGroups } from './groups.ts';
 
 /**
  * The layouts arrive on separate watches. An instance keeps its tags and attributes this long while only its `address`
@@ -166,8 +166,8 @@ export class TrackedInstance {
     if (this.isFromDisk || this.unprovenUntilMs > 0 || this.isSuperseded(nowMs)) return false;
     // It may be about to expire in the same outage.
     if (isUsable(this.instance) && (this.mark?.state !== 'present' || this.mark.fixedMs === 0)) return false;
-    const groups = listGroups(this.instance);
-    return listGroups(missing.instance).every((group) => groups.includes(group));
+    const groups = listServedGroups(this.instance);
+    return listServedGroups(missing.instance).every((group) => groups.includes(group));
   }
 
   put(record: Registration): void {

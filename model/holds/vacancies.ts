@@ -1,38 +1,34 @@
-/** Held instances only fill a list up to its size before the expiry. That size counts for the list, and for each tag. */
+/** Held instances only fill a group up to its size before the expiry. */
 import type { Instance } from '../services/instance.ts';
-
-type Tagged = Pick<Instance, 'tags'>;
-
-/** `undefined` stands for the whole list. */
-const toFacets = ({ tags }: Tagged): (string | undefined)[] => [undefined, ...new Set(tags)];
+import { type Group, GroupCounts, isZone, listGroups } from './groups.ts';
 
 export class Vacancies {
-  readonly #sizes = new Map<string | undefined, number>();
-  readonly #filled = new Map<string | undefined, number>();
+  readonly #sizes: GroupCounts;
+  readonly #filled: GroupCounts;
 
-  constructor(before: Iterable<Tagged>, serving: Iterable<Tagged>) {
-    for (const instance of before) count(this.#sizes, instance);
-    for (const instance of serving) count(this.#filled, instance);
+  constructor(before: Iterable<Instance>, serving: readonly Instance[]) {
+    this.#sizes = new GroupCounts([...before].flatMap(listGroups));
+    this.#filled = new GroupCounts(serving.flatMap(listGroups));
   }
 
-  /** Returns false if the list or any of the tags is full: a replica may have taken over the tag of an old primary. */
-  fill(instance: Tagged): boolean {
-    const fits = toFacets(instance).every((facet) => this.#hasRoom(facet));
-    if (fits) count(this.#filled, instance);
+  /**
+   * Returns false if the list or any of the tags is full: a replica may have taken over the tag of an old primary. A full
+   * zone excludes nothing, because its new instances may replace those of another zone.
+   */
+  fill(instance: Instance): boolean {
+    const groups = listGroups(instance);
+    const fits = groups.every((group) => isZone(group) || this.#hasRoom(group));
+    if (fits) this.#filled.add(groups);
     return fits;
   }
 
-  /** Whether neither the list nor any of the instance's tags has room for it. */
-  isDisplaced(instance: Tagged): boolean {
-    return !toFacets(instance).some((facet) => this.#hasRoom(facet));
+  /** Whether none of the instance's groups has room for it. */
+  isDisplaced(instance: Instance): boolean {
+    return !listGroups(instance).some((group) => this.#hasRoom(group));
   }
 
-  /** An instance can have gained a tag since the sizes were taken, so every tag has room for one. */
-  #hasRoom(facet: string | undefined): boolean {
-    return (this.#filled.get(facet) ?? 0) < (this.#sizes.get(facet) ?? 1);
+  /** An instance can have joined a group since the sizes were taken, so every group has room for one. */
+  #hasRoom(group: Group): boolean {
+    return this.#filled.get(group) < Math.max(this.#sizes.get(group), 1);
   }
-}
-
-function count(counts: Map<string | undefined, number>, instance: Tagged): void {
-  for (const facet of toFacets(instance)) counts.set(facet, (counts.get(facet) ?? 0) + 1);
 }

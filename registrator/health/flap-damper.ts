@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { listGroups } from '../../model/holds/reserves.ts';
+import { listGroups, listServedGroups } from '../../model/holds/groups.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Service } from '../service.ts';
 
@@ -123,9 +123,9 @@ export class FlapDamper {
       const delayed = findDelayed();
       // The store may still list an instance whose removal is in flight.
       const ids = new Set(delayed.map(({ service }) => service.id));
-      const covered = new Set(usable.filter(({ id }) => !ids.has(id)).flatMap(listGroups));
+      const covered = new Set(usable.filter(({ id }) => !ids.has(id)).flatMap(listServedGroups));
       for (const history of delayed) {
-        const groups = listGroups({ ...history.service, weight: 1 });
+        const groups = listGroups(history.service);
         if (!groups.every((group) => covered.has(group)))
           this.#readmit(history, 'no other healthy instance can replace it');
       }

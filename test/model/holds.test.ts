@@ -29,6 +29,7 @@ const names = (list: CatalogInstance[]) =>
 interface Details {
   name?: string;
   tags?: string[];
+  zone?: string;
   weight?: number;
   port?: number;
   lease?: string;
@@ -53,10 +54,12 @@ class Reader {
   put(
     prefix: string,
     id: string,
-    { name = 'web', tags = [], weight, port = portOf(id), lease = id, state, isReset }: Details = {},
+    { name = 'web', tags = [], zone, weight, port = portOf(id), lease = id, state, isReset }: Details = {},
   ) {
     const value =
-      prefix === '/catalog/' ? JSON.stringify({ ip: '10.0.0.1', port, tags, state, weight }) : `10.0.0.1:${port}`;
+      prefix === '/catalog/'
+        ? JSON.stringify({ ip: '10.0.0.1', port, tags, attrs: { zone }, state, weight })
+        : `10.0.0.1:${port}`;
     const revision = ++this.revision;
     const record = readRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
     this.state.put(record as Registration, this.now, isReset);
@@ -117,6 +120,10 @@ class Reader {
 
   list(tag?: string) {
     return names(this.state.lists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))));
+  }
+
+  zone(name: string) {
+    return names(this.state.lists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
   }
 
   guarded() {
@@ -187,6 +194,35 @@ describe('expired instances', () => {
       .expire('a')
       .register('x', { tags: ['green', 'prod'] });
     expect([reader.list(), reader.list('blue'), reader.list('prod')]).toEqual(['x', 'a*', 'x']);
+  });
+
+  it('stay in the list of their zone until that zone is full, however much another zone grows', () => {
+    const [east, west] = [{ zone: 'east' }, { zone: 'west' }];
+    const reader = new Reader().register('a', east).register('b', east).register('c', west).expire('ab');
+    reader.register('d', west).register('e', west);
+    expect([reader.list(), reader.zone('east'), reader.zone('west')]).toEqual(['c d e', 'a* b*', 'c d e']);
+    expect(reader.register('x', east).zone('east')).toBe('a* x');
+    expect(reader.register('y', east).remove('xy').zone('east')).toBe('');
+  });
+
+  it('stay in the whole list when an instance of another zone is replaced in theirs', () => {
+    const reader = new Reader().register('a', { zone: 'east' }).register('b', { zone: 'west' }).expire('ab');
+    reader.probe('b', 'refused').register('x', { zone: 'east' });
+    expect([reader.list(), reader.zone('east')]).toEqual(['a* x', 'x']);
+  });
+
+  it('leave the whole list and that of their tag when an instance in another zone takes over the tag', () => {
+    const reader = new Reader()
+      .register('a', { tags: ['primary'], zone: 'east' })
+      .register('b', { tags: ['replica'], zone: 'west' })
+      .expire('ab')
+      .register('b', { tags: ['primary'], zone: 'west', lease: 'x' });
+    expect([reader.list(), reader.list('primary')]).toEqual(['b', 'b']);
+  });
+
+  it('count toward the size of a list even with weight 0', () => {
+    const reader = new Reader('a').register('b', { weight: 0 }).expire('ab');
+    expect([reader.list(), reader.register('x', { weight: 0 }).list()]).toEqual(['a* b*', 'a* x']);
   });
 
   it('are reported only while a list has room for them', () => {
