@@ -1,5 +1,5 @@
 /** Whether a store checks who its callers are. */
-import { GrpcStatus, isPermanent, RosterError } from '../core/errors.ts';
+import { GrpcStatus, isPermanent } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
 import type { CallOptions } from './api.ts';
 import type { Client } from './client.ts';
@@ -9,7 +9,7 @@ export async function isAuthEnabled(client: Client, options?: CallOptions): Prom
   try {
     return (await client.call(rpcs.authStatus, {}, options)).enabled;
   } catch (error) {
-    if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
+    if (!isPermanent(error)) throw error;
     // etcd tells only administrators, but it refuses nobody while authentication is off.
     if (error.status !== GrpcStatus.UNIMPLEMENTED) return true;
   }
@@ -17,7 +17,7 @@ export async function isAuthEnabled(client: Client, options?: CallOptions): Prom
   return client.call(rpcs.authenticate, { name: '', password: '' }, options).then(
     () => true,
     (error: unknown) => {
-      if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
+      if (!isPermanent(error)) throw error;
       return error.code !== 'AuthNotEnabled';
     },
   );

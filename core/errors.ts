@@ -134,14 +134,21 @@ export class RosterError extends Error {
   }
 }
 
-/** Whether the request may succeed later as it is: the store is unreachable or overloaded. */
-export function isTransient(error: RosterError): boolean {
-  return error.kind === 'unreachable' || error.code === 'RequestTooManyRequests';
+export function hasCode(error: unknown, ...codes: readonly RosterError['code'][]): boolean {
+  return error instanceof RosterError && codes.includes(error.code);
+}
+
+/**
+ * Whether the request may succeed later as it is: the store is unreachable or overloaded. This does not make a write
+ * safe to repeat, because an unreachable store may have applied it.
+ */
+export function isTransient(error: unknown): boolean {
+  return error instanceof RosterError && (error.kind === 'unreachable' || error.code === 'RequestTooManyRequests');
 }
 
 /** Whether the store has rejected the request for a reason other than overload. */
-export function isPermanent(error: RosterError): boolean {
-  return error.kind === 'refused' && !isTransient(error);
+export function isPermanent(error: unknown): error is RosterError {
+  return error instanceof RosterError && error.kind === 'refused' && !isTransient(error);
 }
 
 /** The error `code` of the table, with etcd's message. */

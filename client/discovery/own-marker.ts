@@ -1,6 +1,6 @@
 /** The hold marker of a program that registers itself. A store that rejects the marker does not affect the registration. */
 
-import { isPermanent, RosterError } from '../../core/errors.ts';
+import { isPermanent } from '../../core/errors.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../api.ts';
 import type { MarkedInstance } from '../holds/marker-contents.ts';
@@ -42,7 +42,7 @@ export class OwnMarker {
     try {
       await work();
     } catch (error) {
-      if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
+      if (!isPermanent(error)) throw error;
       const text = `${this.#fullName} has no outage protection: cannot write to ${HOLDS_PREFIX}: ${error.message}`;
       if (!this.#hasWarned) process.emitWarning(text, 'RosterWarning');
       this.#hasWarned = true;

@@ -1,5 +1,5 @@
 /** Ends the holds of an address's previous users, because a probe would now reach its new user. */
-import { isPermanent, RosterError } from '../../core/errors.ts';
+import { isPermanent } from '../../core/errors.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import { groupBy } from '../../model/fleet/group.ts';
 import {
@@ -63,5 +63,5 @@ export async function releaseAddresses(
 
 /** Users need no permission for holds. */
 export function ignoreRejection(error: unknown): void {
-  if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
+  if (!isPermanent(error)) throw error;
 }

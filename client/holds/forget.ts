@@ -1,10 +1,10 @@
 /** Releases expired instances in every reader, including those that are offline now. */
+import { hasCode } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MARKER_TTL_SECONDS, MARKERS_PREFIX, readMarker } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
-import { hasCode } from '../presence/lease-writer.ts';
 import { textOf } from '../text/entry.ts';
 import { absent, del, unchanged } from '../txn.ts';
 

@@ -1,6 +1,6 @@
 /** Keeps the hold markers of one agent or program in the store. See model/services/hold-marker.ts. */
 
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, hasCode, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue, LeaseTimeToLiveResponse, RequestOp } from '../../core/wire/messages.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
@@ -18,7 +18,6 @@ import {
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { commitInBatches, readInBatches } from '../batches.ts';
 import { valueBytes } from '../key.ts';
-import { hasCode } from '../presence/lease-writer.ts';
 import { textOf } from '../text/entry.ts';
 import { del, hasLease, put } from '../txn.ts';
 import { evictMarkers, ignoreRejection, listEvictions, serviceOf } from './address-claims.ts';

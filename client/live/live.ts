@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
-import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, isTransient, otherError } from '../../core/errors.ts';
 import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import type { TailOptions } from '../mirror/mirror.ts';
@@ -252,10 +252,9 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
 
   /** Nobody may have asked for problems, and an old configuration should not go unnoticed. */
   #report(error: Error): void {
-    const isPassing = error instanceof RosterError && error.kind === 'unreachable';
     process.nextTick(() => {
       const isHeard = (this as EventEmitter).emit('problem', error);
-      if (!isHeard && !isPassing) process.emitWarning(error.message, 'RosterWarning');
+      if (!isHeard && !isTransient(error)) process.emitWarning(error.message, 'RosterWarning');
     });
   }
 

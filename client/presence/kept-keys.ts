@@ -3,12 +3,12 @@
  * says which keys it wants.
  */
 import { EventEmitter } from 'node:events';
-import { GrpcStatus, isTransient, otherError, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
 import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
 import type { CallOptions, EtcdClient, WatchOptions } from '../api.ts';
 import { keyBytes } from '../key.ts';
 import type { OptionNames } from '../options/option-names.ts';
-import { hasCode, LeaseWriter, type WantedPairs } from './lease-writer.ts';
+import { LeaseWriter, type WantedPairs } from './lease-writer.ts';
 
 /** Interval at which the keys are compared with the store. In between, watches report changes. */
 const VERIFY_MS = 30_000;
@@ -137,7 +137,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     if (this.#stop.signal.aborted)
       throw otherError(GrpcStatus.CANCELLED, `cannot register ${this.title}: the registration was closed`);
     const problem = this.#problem;
-    if (problem !== undefined && !(problem instanceof RosterError && isTransient(problem))) throw problem;
+    if (problem !== undefined && !isTransient(problem)) throw problem;
   }
 
   /** Called after every failed attempt. `previous` is undefined for the first failure in a row. */

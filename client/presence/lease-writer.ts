@@ -1,5 +1,5 @@
 /** Reconciles keys with the store, on a lease of their own. One call of `reconcile` writes only what differs. */
-import { RosterError } from '../../core/errors.ts';
+import { hasCode } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../api.ts';
 import { splitIntoBatches } from '../batches.ts';
@@ -132,8 +132,4 @@ export class LeaseWriter {
     if (this.#ownLeases.length > OWN_LEASES_MAX) this.#ownLeases.shift();
     return lease;
   }
-}
-
-export function hasCode(error: unknown, code: RosterError['code']): boolean {
-  return error instanceof RosterError && error.code === code;
 }

@@ -3,6 +3,7 @@
  * response, a restore or a partition needs no handling of its own.
  */
 import { randomUUID } from 'node:crypto';
+import { hasCode } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
 import {
@@ -19,7 +20,6 @@ import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { ABANDONED_REASON, type Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../api.ts';
 import type { KeyRange } from '../key.ts';
-import { hasCode } from '../presence/lease-writer.ts';
 import type { GroupSnapshot, GroupStore } from './group-store.ts';
 import { isSuperseded, readStamps } from './stamps.ts';
 import { TurnLease } from './turn-lease.ts';

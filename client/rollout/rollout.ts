@@ -3,7 +3,7 @@
  * reports its health. The driver runs model/rollouts against the clock and the store, and says when to restart.
  */
 import { randomUUID } from 'node:crypto';
-import { isTransient, RosterError } from '../../core/errors.ts';
+import { isTransient } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep, within, withTimeout } from '../../lib/host/wait.ts';
 import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
@@ -352,7 +352,7 @@ export class Rollout<T> {
 
   #warn(error: unknown): void {
     // The configuration's reader reports an outage.
-    if (error instanceof RosterError && isTransient(error)) return;
+    if (isTransient(error)) return;
     const reason = messageOf(error);
     const message = isDenial(error)
       ? `restarting without coordination; the user needs readwrite permission on ${formatGroupPrefix(this.#name)}`

@@ -1,4 +1,5 @@
 /** Reads the stamps that identify a state of the configuration; see model/rollouts/change.ts. */
+import { hasCode } from '../../core/errors.ts';
 import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
 import type { Change, Stamp, Stamps } from '../../model/rollouts/change.ts';
 import { hasNewerValues, type RangeSource } from '../../model/rollouts/ended-halts.ts';
@@ -8,7 +9,6 @@ import { filterReadable, isDenial } from '../denial.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../key.ts';
 import { toEntry } from '../model-store.ts';
 import { readAll } from '../pages.ts';
-import { hasCode } from '../presence/lease-writer.ts';
 import { get } from '../txn.ts';
 
 type Client = Pick<EtcdClient, 'range' | 'txn'>;

@@ -2,7 +2,7 @@
  * One watch as seen by its consumer: an iterator over whole revisions, each exactly once, even across reconnects. Has
  * the position in the history and a bounded queue; the stream is handled by watch-hub.ts.
  */
-import { errorFromText, GrpcStatus, isPermanent, otherError, RosterError } from '../../core/errors.ts';
+import { errorFromText, GrpcStatus, isPermanent, otherError, type RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type Event, type ResponseHeader, WatchCreateRequest, type WatchResponse } from '../../core/wire/messages.ts';
@@ -151,7 +151,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   async verify(signal: AbortSignal): Promise<void> {
     const current = await this.#hooks.history?.findReset(signal).catch((error: unknown) => {
       // The server gives its own reason when it rejects the watch.
-      if (error instanceof RosterError && isPermanent(error)) return undefined;
+      if (isPermanent(error)) return undefined;
       throw error;
     });
     if (signal.aborted || this.#over) return;

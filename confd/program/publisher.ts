@@ -7,7 +7,7 @@ import type { EtcdClient } from '../../client/api.ts';
 import { KeptKeys } from '../../client/presence/kept-keys.ts';
 import type { WantedPairs } from '../../client/presence/lease-writer.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
-import { isTransient, RosterError } from '../../core/errors.ts';
+import { isTransient } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
@@ -97,7 +97,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   protected override reportProblem({ cause }: Error): void {
     const { log } = this.#options;
     const fields = { error: messageOf(cause), prefix: publishedKey(this.#options.node, '') };
-    if (this.#hasWarned || (cause instanceof RosterError && isTransient(cause))) {
+    if (this.#hasWarned || isTransient(cause)) {
       log.debug(fields, 'cannot publish template status');
       return;
     }

@@ -1,6 +1,6 @@
 /** Polls everything that decides on a canary, until it has passed or failed. */
 import { ProgressReader } from '../../client/rollout/progress-reader.ts';
-import { isTransient, RosterError } from '../../core/errors.ts';
+import { isTransient } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { runCommand } from '../../lib/process/command.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -75,7 +75,7 @@ export class CanaryWatch {
 
   /** Time without observations does not count as healthy. */
   #noteError(error: unknown): undefined {
-    if (!(error instanceof RosterError) || !isTransient(error)) throw error;
+    if (!isTransient(error)) throw error;
     const { lost, release } = this.#canary;
     if (lost.aborted) {
       throw new CommandError(

@@ -1,7 +1,7 @@
 /** `--wait`: polls the instances' reports until a change has reached all of them, or cannot. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../client/rollout/progress-reader.ts';
-import { isTransient, RosterError } from '../../core/errors.ts';
+import { isTransient } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
@@ -104,7 +104,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   for (;;) {
     const pollStartMs = performance.now();
     const result = await observe().catch((error: unknown) => {
-      if (!(error instanceof RosterError) || !isTransient(error) || performance.now() >= endMs) throw error;
+      if (!isTransient(error) || performance.now() >= endMs) throw error;
       context.warnOnce('Warning: the cluster is unreachable; still waiting');
     });
     const nowMs = performance.now();

@@ -1,6 +1,6 @@
 /** node forget: removes what an unreachable or stopped node has left, so that a new host can take its name. */
-import { hasCode } from '../../client/presence/lease-writer.ts';
 import { absent, del, unchanged } from '../../client/txn.ts';
+import { hasCode } from '../../core/errors.ts';
 import { formatNodeKey } from '../../model/fleet/node-record.ts';
 import { isRegistered } from '../../model/fleet/node-status.ts';
 import { objectOf } from '../../model/json.ts';

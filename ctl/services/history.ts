@@ -1,7 +1,7 @@
 /** Adds what the history of a Roster store knows to the status of instances. etcd keeps no times or reasons. */
 import { authorsOf } from '../../client/history/authors.ts';
-import { hasCode } from '../../client/presence/lease-writer.ts';
 import { textOf } from '../../client/text/entry.ts';
+import { hasCode } from '../../core/errors.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
 import { findStateRevision } from '../../model/fleet/state-change.ts';

@@ -4,7 +4,7 @@ import type { CallOptions } from '../../client/api.ts';
 import { ignoreRejection, releaseAddresses } from '../../client/holds/address-claims.ts';
 import type { MarkedInstance } from '../../client/holds/marker-contents.ts';
 import { type MarkerClient, MarkerWriter } from '../../client/holds/marker-writer.ts';
-import { GrpcStatus, isPermanent, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, isPermanent } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
@@ -154,7 +154,7 @@ export class Markers {
     try {
       await work();
     } catch (error) {
-      if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
+      if (!isPermanent(error)) throw error;
       const isDenied = error.status === GrpcStatus.PERMISSION_DENIED;
       const reason = isDenied
         ? `permission denied: the user needs readwrite permission on ${HOLDS_PREFIX}`

@@ -6,8 +6,7 @@
 
 import type { CallOptions } from '../../client/api.ts';
 import { ignoreDenial, isDenial } from '../../client/denial.ts';
-import { hasCode } from '../../client/presence/lease-writer.ts';
-import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';

@@ -100,7 +100,7 @@ export class Callers {
     try {
       await caller.check(accesses, grantedMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
     } catch (error) {
-      if (grantedMs !== undefined && error instanceof RosterError && isTransient(error)) return;
+      if (grantedMs !== undefined && isTransient(error)) return;
       if (error instanceof Refusal) grants.delete(name);
       throw error;
     }

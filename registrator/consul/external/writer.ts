@@ -2,8 +2,8 @@
 import type { Context } from 'hono';
 import { keyBytes } from '../../../client/key.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
-import { hasCode } from '../../../client/presence/lease-writer.ts';
 import { del, hasLease, put, unchangedSince } from '../../../client/txn.ts';
+import { hasCode } from '../../../core/errors.ts';
 import type { RequestOp } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { writeExternalNode } from '../../../model/fleet/node-details.ts';

@@ -131,7 +131,7 @@ export class LocalSessions {
         return;
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
-        await sleep(error.kind === 'refused' ? RENEWAL_MS : backoff.next(), signal);
+        await sleep(isPermanent(error) ? RENEWAL_MS : backoff.next(), signal);
       }
     }
   }

@@ -131,7 +131,7 @@ export class Sessions {
         await this.#store.endLock(key, node);
       } catch (error) {
         // For example, a record can name a key outside the agent's permissions. The other locks must still end.
-        if (!(error instanceof RosterError) || !isPermanent(error)) throw error;
+        if (!isPermanent(error)) throw error;
         this.#onDamaged({ key: keyBytes(stateKey(key)) }, `cannot release the lock: ${error.message}`);
       }
     }

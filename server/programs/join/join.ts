@@ -5,7 +5,7 @@
 
 import type { Client } from '../../../client/client.ts';
 import type { TlsOptions } from '../../../client/tls.ts';
-import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { shellWord } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
@@ -24,13 +24,13 @@ If a majority is lost, see "Recover from quorum loss" in docs/recovery.md.`;
 /** Records --replace before the removal. */
 const REPLACED = 'ROSTER_REPLACED_MEMBER';
 /** Caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
-const TRANSIENT: ReadonlySet<RosterError['code']> = new Set([
+const CONFLICTS = [
   'TooManyLearners',
   'MemberNotFound',
   'MemberExist',
   'PeerURLExist',
   'NotSupportedForLearner',
-] as const);
+] as const;
 
 export interface JoinOptions {
   readonly client: Client;
@@ -177,7 +177,7 @@ export class Join {
       try {
         return await attempt();
       } catch (error) {
-        if (!isTransient(error)) throw error;
+        if (!(error instanceof RosterError) || !(isTransient(error) || hasCode(error, ...CONFLICTS))) throw error;
         const isLate = performance.now() >= this.#deadlineMs;
         if (quiet && !isLate) continue;
         const isLeaderless = await lacksQuorum(this.#options.client, this.#options.endpoints);
@@ -191,12 +191,6 @@ export class Join {
       }
     }
   }
-}
-
-function isTransient(error: unknown): error is RosterError {
-  if (!(error instanceof RosterError)) return false;
-  const { code, status } = error;
-  return TRANSIENT.has(code) || status === GrpcStatus.UNAVAILABLE || status === GrpcStatus.DEADLINE_EXCEEDED;
 }
 
 function explain({ code, message }: RosterError): string {
