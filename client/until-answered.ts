@@ -1,6 +1,7 @@
 /** Waits that outlast an unreachable store, until a signal ends them. */
-import { GrpcStatus, isTransient, otherError, RosterError } from '../core/errors.ts';
-import { Backoff, onAbort, sleep } from '../lib/host/wait.ts';
+import { GrpcStatus, isTransient, otherError, type RosterError } from '../core/errors.ts';
+import { retry } from '../lib/host/retry.ts';
+import { onAbort } from '../lib/host/wait.ts';
 import type { CallOptions } from './api.ts';
 
 /**
@@ -12,17 +13,14 @@ export async function untilAnswered<T>(
   call: () => Promise<T>,
   onUnreachable?: (error: RosterError) => void,
 ): Promise<T> {
-  const backoff = new Backoff();
-  for (;;) {
-    try {
-      return await call();
-    } catch (error) {
-      if (signal.aborted) throw reasonOf(signal);
-      if (!(error instanceof RosterError) || !isTransient(error)) throw error;
-      onUnreachable?.(error);
-      await sleep(backoff.next(), signal);
-      if (signal.aborted) throw reasonOf(signal);
-    }
+  try {
+    return await retry(call, {
+      signal,
+      isRetryable: isTransient,
+      onRetry: (error) => onUnreachable?.(error as RosterError),
+    });
+  } catch (error) {
+    throw signal.aborted ? reasonOf(signal) : error;
   }
 }
 

@@ -142,7 +142,7 @@ async function* events(
     }
     // WebSocket does not tell why a connection was refused. A request does, and gets a new token if that is the reason.
     if (!isHeard) await patient(() => requests.send(requests.urlOf(key, '?count')), signal);
-    await pause(pauseMs * (0.5 + Math.random() / 2), signal);
+    await pause(pauseMs, signal);
     pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
     if (!(await patient(() => isIntact(next - 1), signal))) return;
   }
@@ -204,6 +204,7 @@ async function patient<T>(request: () => Promise<T>, signal: AbortSignal | undef
   return undefined;
 }
 
+/** Waits for up to `ms`, with jitter. `Backoff` and `sleep` need Node.js. */
 function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
@@ -211,7 +212,7 @@ function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
       signal?.removeEventListener('abort', done);
       resolve();
     };
-    const timer = setTimeout(done, ms);
+    const timer = setTimeout(done, ms * (0.5 + Math.random() / 2));
     signal?.addEventListener('abort', done);
   });
 }

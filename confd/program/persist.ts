@@ -3,47 +3,25 @@
  * exist yet.
  */
 
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { isTransient } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { retry } from '../../lib/host/retry.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import type { OpenKeys } from '../keys/key-source.ts';
-
-/** Delay between two attempts; doubles from the minimum to the maximum. */
-const PAUSE_MIN_MS = 100;
-const PAUSE_MAX_MS = 2_000;
 
 /** Required keys do not exist. */
 export class MissingKeysError extends Error {}
 
-function mayPass(error: unknown): boolean {
-  if (error instanceof RosterError) {
-    return error.status === GrpcStatus.UNAVAILABLE || error.status === GrpcStatus.DEADLINE_EXCEEDED;
-  }
-  return error instanceof MissingKeysError || (error instanceof BackendError && error.mayPass);
+function isRetryable(error: unknown): boolean {
+  return isTransient(error) || error instanceof MissingKeysError || (error instanceof BackendError && error.mayPass);
 }
 
-/**
- * Returns the result of the first successful attempt. Rejects with the last error if it is not temporary, after
- * `limitMs`, or when `signal` fires.
- */
-export async function persist<T>(
-  attempt: () => Promise<T>,
-  limitMs: number,
-  signal: AbortSignal,
-  log: Logger,
-): Promise<T> {
-  const deadlineMs = performance.now() + limitMs;
-  for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MAX_MS)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      const leftMs = deadlineMs - performance.now();
-      if (signal.aborted || leftMs <= 0 || !mayPass(error)) throw error;
-      if (pauseMs === PAUSE_MIN_MS) log.warn({ error: messageOf(error) }, 'keys are not available yet; retrying');
-      await sleep(Math.min(pauseMs, leftMs), signal);
-    }
-  }
+/** Like {@link retry}, and logs the first failure. */
+export function persist<T>(attempt: () => Promise<T>, limitMs: number, signal: AbortSignal, log: Logger): Promise<T> {
+  const onRetry = (error: unknown, failures: number): void => {
+    if (failures === 1) log.warn({ error: messageOf(error) }, 'keys are not available yet; retrying');
+  };
+  return retry(attempt, { signal, limitMs, isRetryable, onRetry });
 }
 
 /** Rejects with a {@link MissingKeysError} unless there is a key at or below each of `keys`. */

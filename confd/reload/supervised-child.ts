@@ -4,7 +4,7 @@
  */
 import type { StdioOptions } from 'node:child_process';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { sleep, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
 import { type Command, type CommandResult, commandText } from '../../lib/process/command.ts';
 import { exitText } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
@@ -45,7 +45,7 @@ export class SupervisedChild {
   #wanted = false;
   /** Cancels the restart that follows an exit. */
   #restart = new AbortController();
-  #pauseMs = RESTART_MIN_MS;
+  readonly #backoff = new Backoff(RESTART_MIN_MS, RESTART_MAX_MS);
 
   constructor(command: Command, signal: NodeJS.Signals | undefined) {
     this.#command = command;
@@ -99,9 +99,8 @@ export class SupervisedChild {
   }
 
   async #startAgain(previous: Program, outcome: string, ranMs: number): Promise<void> {
-    if (ranMs > RESTART_MAX_MS) this.#pauseMs = RESTART_MIN_MS;
-    const pauseMs = this.#pauseMs;
-    this.#pauseMs = Math.min(pauseMs * 2, RESTART_MAX_MS);
+    if (ranMs > RESTART_MAX_MS) this.#backoff.reset();
+    const pauseMs = this.#backoff.next();
     this.log.error(
       { command: commandText(this.#command), outcome, pauseMs },
       'the child process exited; restarting it',

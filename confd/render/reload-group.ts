@@ -4,6 +4,7 @@
  * each other.
  */
 
+import { Backoff } from '../../lib/host/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
 import type { PacingSettings } from './pacing.ts';
@@ -59,12 +60,13 @@ export class ReloadGroup {
   #changedMs = Number.NEGATIVE_INFINITY;
   #retryTimer: NodeJS.Timeout | undefined;
   #retryAtMs: number | undefined;
-  #failures = 0;
+  readonly #backoff: Backoff;
   #running: Promise<void> | undefined;
   #again = false;
 
   constructor(action: ReloadAction | undefined, settings: GroupSettings) {
     this.#settings = settings;
+    this.#backoff = new Backoff(settings.timing.retryMinMs, settings.timing.retryMaxMs);
     this.#reloader = new Reloader(action, settings, this.#members, () => this.#kick());
   }
 
@@ -193,13 +195,11 @@ export class ReloadGroup {
     if (this.#closed.signal.aborted) return;
     const failed = [...this.#members].filter((member) => member.failed || member.setBack);
     if (failed.length === 0 && !this.#reloader.failed) {
-      this.#failures = 0;
+      this.#backoff.reset();
       return;
     }
-    const { retryMinMs, retryMaxMs } = this.#settings.timing;
-    const backoffMs = Math.min(retryMinMs * 2 ** Math.min(this.#failures++, 30), retryMaxMs);
     const heldUntilMs = failed.some((member) => member.failedBeforeReload) ? undefined : this.#reloader.heldUntilMs;
-    const pauseMs = Math.max(backoffMs * (0.75 + Math.random() / 2), (heldUntilMs ?? 0) - Date.now());
+    const pauseMs = Math.max(this.#backoff.next(), (heldUntilMs ?? 0) - Date.now());
     this.#retryAtMs = Date.now() + pauseMs;
     this.#retryTimer = setTimeout(() => {
       for (const member of failed) this.#dirty.add(member);

@@ -11,7 +11,7 @@ import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { describeStale } from '../../client/mirror/report.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { collectOrphans } from '../../lib/process/orphans.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RendererHooks } from '../events.ts';
@@ -197,12 +197,13 @@ export class Renderer {
     try {
       let listed = await cycle(false);
       void this.#firstRenders(signal);
-      for (let retryMs = RETRY_MIN_MS; !signal.aborted; ) {
+      const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
+      while (!signal.aborted) {
         // If the store did not answer, ask again soon instead of after the whole interval.
-        await sleep(listed ? options.intervalMs : Math.min(retryMs, options.intervalMs), signal);
+        await sleep(listed ? options.intervalMs : Math.min(backoff.next(), options.intervalMs), signal);
         this.#dropUnusedServices();
         listed = await cycle(true);
-        retryMs = listed ? RETRY_MIN_MS : Math.min(retryMs * 2, RETRY_MAX_MS);
+        if (listed) backoff.reset();
       }
     } finally {
       stopCollecting();

@@ -153,7 +153,7 @@ export class FollowedContainer {
         if (!(error instanceof EngineError)) throw error;
         if (signal.aborted) break;
         this.#dirty = true;
-        const waitMs = Math.round(backoff.next());
+        const waitMs = backoff.next();
         log.warn(
           { container: this.id.slice(0, 12), reason: messageOf(error), waitMs },
           'cannot inspect the container; retrying',

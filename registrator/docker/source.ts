@@ -139,7 +139,7 @@ export class DockerSource implements Source {
     while (!signal.aborted) {
       const reason = await this.#session(backoff);
       if (signal.aborted) return;
-      const waitMs = Math.round(backoff.next());
+      const waitMs = backoff.next();
       const level = reason === this.#trouble ? 'debug' : 'warn';
       this.#trouble = reason;
       this.#log[level]({ reason, waitMs }, 'cannot watch Docker; keeping the known services and retrying');

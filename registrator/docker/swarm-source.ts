@@ -76,7 +76,7 @@ export class SwarmSource implements Source {
         const reason = messageOf(error);
         // A node that is not a manager knows no services, so there is nothing to wait for at the start.
         answered = /not a swarm manager/i.test(reason);
-        if (!answered) waitMs = Math.round(backoff.next());
+        if (!answered) waitMs = backoff.next();
         if (reason !== trouble) {
           const message = 'cannot list Swarm services; keeping the known services and retrying';
           this.#log.warn({ reason, waitMs }, message);

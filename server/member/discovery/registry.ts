@@ -3,12 +3,13 @@
  * `/_etcd/registry/<token>`, and wait until the configured number has registered. Later ones are refused.
  */
 
-import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { GrpcStatus, hasCode, isTransient, otherError, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { retry } from '../../../lib/host/retry.ts';
+import { sleep } from '../../../lib/host/wait.ts';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Upstream, UpstreamCall } from '../../transport/upstream/upstream.ts';
@@ -41,7 +42,7 @@ interface State {
   readonly founders: readonly { readonly key: string; readonly urls: string }[];
 }
 
-const TOKEN_GONE: ReadonlySet<string> = new Set(['InvalidAuthToken', 'AuthOldRevision']);
+const isTokenGone = (error: unknown): boolean => hasCode(error, 'InvalidAuthToken', 'AuthOldRevision');
 
 export class Registry {
   readonly #options: RegistryOptions;
@@ -60,12 +61,12 @@ export class Registry {
    */
   async join(founder: Founder, signal: AbortSignal): Promise<string> {
     const key = `${this.#prefix}/members/${founder.id.toString(16)}`;
-    await this.#lasting(signal, () => this.#look(key, signal));
-    await this.#lasting(signal, () => this.#register(key, founder.urls, signal));
+    await this.#retry(signal, () => this.#look(key, signal));
+    await this.#retry(signal, () => this.#register(key, founder.urls, signal));
     let told = -1;
     for (;;) {
       // Another founder may have taken the last place in the meantime.
-      const { size, founders } = await this.#lasting(signal, () => this.#look(key, signal));
+      const { size, founders } = await this.#retry(signal, () => this.#look(key, signal));
       if (founders.length >= size) return clusterOf(founders.slice(0, size));
       if (founders.length !== told) {
         told = founders.length;
@@ -111,7 +112,7 @@ export class Registry {
     try {
       return await run({ signal, timeoutMs, metadata: { token: this.#authToken } });
     } catch (error) {
-      if (error instanceof RosterError && TOKEN_GONE.has(error.code)) this.#authToken = undefined;
+      if (isTokenGone(error)) this.#authToken = undefined;
       throw error;
     }
   }
@@ -123,25 +124,19 @@ export class Registry {
   }
 
   /** Repeats `run` until the service answers. */
-  async #lasting<T>(signal: AbortSignal, run: () => Promise<T>): Promise<T> {
-    const backoff = new Backoff();
-    for (;;) {
-      if (signal.aborted)
-        throw otherError(GrpcStatus.CANCELLED, 'discovery: stopped before all members had registered');
-      try {
-        return await run();
-      } catch (error) {
-        if (signal.aborted || !(error instanceof RosterError)) continue;
-        if (!isPassing(error)) throw error;
-        this.#options.log.warn({ error }, 'the discovery service is unavailable; retrying');
-        await sleep(backoff.next(), signal);
-      }
+  async #retry<T>(signal: AbortSignal, run: () => Promise<T>): Promise<T> {
+    try {
+      signal.throwIfAborted();
+      return await retry(run, {
+        signal,
+        isRetryable: (error) => isTransient(error) || isTokenGone(error),
+        onRetry: (error) => this.#options.log.warn({ error }, 'the discovery service is unavailable; retrying'),
+      });
+    } catch (error) {
+      if (!signal.aborted) throw error;
+      throw otherError(GrpcStatus.CANCELLED, 'discovery: stopped before all members had registered');
     }
   }
-}
-
-function isPassing({ status, code }: RosterError): boolean {
-  return status === GrpcStatus.UNAVAILABLE || status === GrpcStatus.DEADLINE_EXCEEDED || TOKEN_GONE.has(code);
 }
 
 function sizeOf(kv: m.KeyValue | undefined, token: string): number {

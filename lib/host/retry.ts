@@ -1,0 +1,31 @@
+import { Backoff, sleep } from './wait.ts';
+
+export interface RetryOptions {
+  readonly signal: AbortSignal;
+  isRetryable(error: unknown): boolean;
+  /** Called before each delay. `failures` counts from 1. */
+  onRetry?(error: unknown, failures: number): void;
+  /** The last attempt starts at most this long after the first. */
+  readonly limitMs?: number;
+}
+
+/**
+ * Repeats `attempt`, which must be idempotent, with backoff until it succeeds. Rejects with the last error if that is
+ * not retryable, after `limitMs`, or when `signal` fires.
+ */
+export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> {
+  const { signal, limitMs = Number.POSITIVE_INFINITY } = options;
+  const deadlineMs = performance.now() + limitMs;
+  const backoff = new Backoff();
+  for (let failures = 1; ; failures++) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const leftMs = deadlineMs - performance.now();
+      if (signal.aborted || leftMs <= 0 || !options.isRetryable(error)) throw error;
+      options.onRetry?.(error, failures);
+      await sleep(Math.min(backoff.next(), leftMs), signal);
+      if (signal.aborted) throw error;
+    }
+  }
+}
