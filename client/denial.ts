@@ -32,13 +32,7 @@ export function nameDenial(
 
 /** The store checks the permissions for both branches of a transaction, and without conditions this one never runs. */
 export async function isPermitted(client: Client, operation: RequestOp, options: CallOptions): Promise<boolean> {
-  try {
-    await client.txn({ failure: [operation] }, options);
-    return true;
-  } catch (error) {
-    if (isDenial(error)) return false;
-    throw error;
-  }
+  return (await client.txn({ failure: [operation] }, options).catch(ignoreDenial)) !== undefined;
 }
 
 export async function filterReadable<R extends KeyRange>(

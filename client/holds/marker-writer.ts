@@ -17,6 +17,7 @@ import {
 } from '../../model/services/hold-marker.ts';
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { commitInBatches, readInBatches } from '../batches.ts';
+import { isDenial } from '../denial.ts';
 import { valueBytes } from '../key.ts';
 import { textOf } from '../text/entry.ts';
 import { del, hasLease, put } from '../txn.ts';
@@ -89,8 +90,7 @@ export class MarkerWriter {
       await this.#delete(keys, options);
     } catch (error) {
       // One service that has lost its permission must not cause the instances of others to be held.
-      if (hasCode(error, 'PermissionDenied'))
-        for (const key of written) await this.#delete([key], options).catch(ignoreRejection);
+      if (isDenial(error)) for (const key of written) await this.#delete([key], options).catch(ignoreRejection);
       throw error;
     }
   }

@@ -3,7 +3,7 @@
  * {@link FreshnessTracker} whether its data is current.
  */
 
-import { GrpcStatus, isTransient, RosterError } from '../../core/errors.ts';
+import { isTransient, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
@@ -224,7 +224,7 @@ async function pauseAfter(error: unknown, backoff: Backoff, options: TailOptions
   const { signal, tracker, source, isFatal, onDenied, onError } = options;
   if (signal.aborted) return;
   if (!(error instanceof RosterError)) throw error;
-  if (onDenied !== undefined && error.status === GrpcStatus.PERMISSION_DENIED && !tracker.wasConfirmed(source)) {
+  if (onDenied !== undefined && isDenial(error) && !tracker.wasConfirmed(source)) {
     tracker.forget(source);
     return sleep(onDenied(error), signal);
   }

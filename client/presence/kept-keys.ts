@@ -6,6 +6,7 @@ import { EventEmitter } from 'node:events';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
 import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
 import type { CallOptions, EtcdClient, WatchOptions } from '../api.ts';
+import { isDenial } from '../denial.ts';
 import { keyBytes } from '../key.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import { LeaseWriter, type WantedPairs } from './lease-writer.ts';
@@ -230,7 +231,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
           if (item.kind === 'events' && item.events.some(({ kv }) => ownKeys.has(kv.key))) return;
         }
       } catch (error) {
-        if (!allowWriteOnly || !hasCode(error, 'PermissionDenied')) throw error;
+        if (!allowWriteOnly || !isDenial(error)) throw error;
         await aborted(until);
       }
     };

@@ -3,6 +3,7 @@ import { hasCode } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../api.ts';
 import { splitIntoBatches } from '../batches.ts';
+import { isDenial } from '../denial.ts';
 import { del, get, pairAt, put, unchanged } from '../txn.ts';
 
 const BATCH_KEYS_MAX = 64;
@@ -82,7 +83,7 @@ export class LeaseWriter {
     const read = await this.#client
       .txn({ success: batch.map(([key]) => get(key, { keys_only: true })) }, { signal })
       .catch((error: unknown) => {
-        if (this.#options.allowWriteOnly && hasCode(error, 'PermissionDenied')) return undefined;
+        if (this.#options.allowWriteOnly && isDenial(error)) return undefined;
         throw error;
       });
     const compare: Compare[] = [];

@@ -11,6 +11,7 @@ import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { Backoff, sleep, within } from '../../lib/host/wait.ts';
 import type { CallOptions, HeartbeatGroup } from '../api.ts';
+import { isDenial } from '../denial.ts';
 import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.ts';
 
 /** Leaves time to try another member. It grows with each failure, because a slow login counts toward it. */
@@ -137,7 +138,7 @@ export class Heartbeat {
   /** Returns the delay until an early retry. A rejection gets none, because each attempt may cost the server a login. */
   #doubt(checked: Watch, error: RosterError): number {
     // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
-    if (error.status === GrpcStatus.PERMISSION_DENIED) checked.end(error);
+    if (isDenial(error)) checked.end(error);
     else {
       for (const members of this.#grouped.values()) for (const watch of members) this.ungroup(watch);
       for (const watch of [...this.#single]) watch.doubt(error);

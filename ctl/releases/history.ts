@@ -1,7 +1,7 @@
 /** The releases of a configuration for `history`: which one everyone runs, who published each, when and why. */
+import { ignoreDenial } from '../../client/denial.ts';
 import { authorsOf } from '../../client/history/authors.ts';
 import type { Author } from '../../client/index.ts';
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { listEditors } from '../../model/releases/editors.ts';
@@ -38,12 +38,7 @@ const MESSAGE_MIN = 20;
 
 /** Returns false, and prints nothing, if the prefix has no releases, or the user may not read them. */
 export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
-  try {
-    if (!(await hasReleases(context, prefix))) return false;
-  } catch (error) {
-    if (error instanceof RosterError && error.status === GrpcStatus.PERMISSION_DENIED) return false;
-    throw error;
-  }
+  if (!(await hasReleases(context, prefix).catch(ignoreDenial))) return false;
   const configuration = await loadConfiguration(context, prefix);
   const reader = openReader(context);
   const found = await reader.readHistory(prefix, configuration.revision);

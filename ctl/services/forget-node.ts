@@ -1,6 +1,6 @@
 /** node forget: removes what an unreachable or stopped node has left, so that a new host can take its name. */
+import { isDenial } from '../../client/denial.ts';
 import { absent, del, unchanged } from '../../client/txn.ts';
-import { hasCode } from '../../core/errors.ts';
 import { formatNodeKey } from '../../model/fleet/node-record.ts';
 import { isRegistered } from '../../model/fleet/node-status.ts';
 import { objectOf } from '../../model/json.ts';
@@ -23,7 +23,7 @@ export async function forgetNode(context: Context, name: string): Promise<void> 
   });
   const forgotten = await removeProcesses(context, view, name);
   const overrides = await removeOverrides(context, view, name).catch((error: unknown) => {
-    if (!hasCode(error, 'PermissionDenied')) throw error;
+    if (!isDenial(error)) throw error;
     context.warn(`Warning: overrides stay without readwrite permission on ${OVERRIDES_PREFIX} and ${DRAINS_PREFIX}`);
     return 0;
   });

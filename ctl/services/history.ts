@@ -1,4 +1,5 @@
 /** Adds what the history of a Roster store knows to the status of instances. etcd keeps no times or reasons. */
+import { isDenial } from '../../client/denial.ts';
 import { authorsOf } from '../../client/history/authors.ts';
 import { textOf } from '../../client/text/entry.ts';
 import { hasCode } from '../../core/errors.ts';
@@ -26,7 +27,7 @@ export async function addHistory(
     if (change !== undefined) dated.push({ instance, ...change });
   }
   const authors = await authorsOf(context.client, dated, context.call).catch((error: unknown) => {
-    if (hasCode(error, 'PermissionDenied') || hasCode(error, 'Compacted')) return [];
+    if (isDenial(error) || hasCode(error, 'Compacted')) return [];
     throw error;
   });
   const byInstance = new Map(dated.map(({ instance }, at) => [instance, authors[at]]));

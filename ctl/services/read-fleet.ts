@@ -1,8 +1,8 @@
 /** Reads the keys that describe services and nodes, all at one revision. */
+import { isDenial } from '../../client/denial.ts';
 import { prefixRange } from '../../client/key.ts';
 import { readPages } from '../../client/pages.ts';
 import { textOf } from '../../client/text/entry.ts';
-import { hasCode } from '../../core/errors.ts';
 import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import { buildFleet, type Fleet } from '../../model/fleet/fleet.ts';
@@ -145,7 +145,7 @@ export async function readSources(context: Context, scope: Scope): Promise<Readi
       prefixes.push(prefix);
       return true;
     } catch (error) {
-      if (!hasCode(error, 'PermissionDenied')) throw error;
+      if (!isDenial(error)) throw error;
       return false;
     }
   };

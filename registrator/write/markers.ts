@@ -1,10 +1,11 @@
 /** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
 
 import type { CallOptions } from '../../client/api.ts';
+import { isDenial } from '../../client/denial.ts';
 import { ignoreRejection, releaseAddresses } from '../../client/holds/address-claims.ts';
 import type { MarkedInstance } from '../../client/holds/marker-contents.ts';
 import { type MarkerClient, MarkerWriter } from '../../client/holds/marker-writer.ts';
-import { GrpcStatus, isPermanent } from '../../core/errors.ts';
+import { isPermanent } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
@@ -155,8 +156,7 @@ export class Markers {
       await work();
     } catch (error) {
       if (!isPermanent(error)) throw error;
-      const isDenied = error.status === GrpcStatus.PERMISSION_DENIED;
-      const reason = isDenied
+      const reason = isDenial(error)
         ? `permission denied: the user needs readwrite permission on ${HOLDS_PREFIX}`
         : refusalText(error);
       this.#log[this.#isRejected ? 'debug' : 'warn'](

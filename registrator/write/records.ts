@@ -3,7 +3,8 @@
  * follow after the services themselves, and a store that refuses them does not affect the services.
  */
 import type { CallOptions } from '../../client/api.ts';
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import { DENIED_RETRY_MS, isDenial } from '../../client/denial.ts';
+import { RosterError } from '../../core/errors.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
@@ -13,9 +14,6 @@ import { refusalText } from './refusal.ts';
 import type { Registry } from './registry.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
-
-/** Pause after the store has refused the records, in milliseconds. */
-const REFUSED_MS = 60_000;
 
 export const isRecordKey = (key: string): boolean => key.startsWith(FAILURES_PREFIX) || key.startsWith(READS_PREFIX);
 
@@ -121,14 +119,14 @@ export class Records {
 
   /** Warns once. If the store does not answer, the agent says so itself. */
   #failed(error: RosterError): void {
-    const isRefused = error.status === GrpcStatus.PERMISSION_DENIED;
-    if (isRefused) this.#restsUntilMs = performance.now() + REFUSED_MS;
-    const level = isRefused && !this.#warned ? 'warn' : 'debug';
+    const isDenied = isDenial(error);
+    if (isDenied) this.#restsUntilMs = performance.now() + DENIED_RETRY_MS;
+    const level = isDenied && !this.#warned ? 'warn' : 'debug';
     const prefixes = `${FAILURES_PREFIX} and ${READS_PREFIX}`;
-    const reason = isRefused
+    const reason = isDenied
       ? `permission denied: the user needs readwrite permission on ${prefixes}`
       : refusalText(error);
     this.#log[level]({ reason }, 'cannot publish health check failures; service registration is not affected');
-    this.#warned ||= isRefused;
+    this.#warned ||= isDenied;
   }
 }

@@ -1,9 +1,9 @@
 /** Stores external nodes and instances, without a lease. Each has its own transaction, and a request can be repeated. */
 import type { Context } from 'hono';
+import { isDenial } from '../../../client/denial.ts';
 import { keyBytes } from '../../../client/key.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
 import { del, hasLease, put, unchangedSince } from '../../../client/txn.ts';
-import { hasCode } from '../../../core/errors.ts';
 import type { RequestOp } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { writeExternalNode } from '../../../model/fleet/node-details.ts';
@@ -133,7 +133,7 @@ export class ExternalWriter {
       await nodes.reach(header!.revision, CATALOG_WAIT_MS);
       return true;
     } catch (error) {
-      if (hasCode(error, 'PermissionDenied')) return false;
+      if (isDenial(error)) return false;
       throw error;
     }
   }

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { DelegatedCall } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
+import { DENIED_RETRY_MS } from '../../../client/denial.ts';
 import { keyBytes, prefixRange } from '../../../client/key.ts';
 import type { Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { mirror } from '../../../client/mirror/mirror.ts';
@@ -24,8 +25,6 @@ import type { KvStore } from './store.ts';
 const OWN_TTL_SECONDS = 60;
 /** How long other agents leave the end of a lock to the one that made its session, in milliseconds, and up to twice that. */
 const OTHERS_MS = 500;
-/** Delay after the store has refused the agent, in milliseconds. */
-const REFUSED_MS = 60_000;
 
 interface SessionsOptions {
   readonly node: string;
@@ -164,7 +163,7 @@ export class Sessions {
     const { signal } = this.#stop;
     const warn = (error: RosterError): number => {
       this.#log.warn({ reason: error.message }, 'cannot watch Consul KV locks');
-      return REFUSED_MS;
+      return DENIED_RETRY_MS;
     };
     const options = { signal, tracker: this.#tracker, keysOnly: 'all', onDenied: warn } as const;
     while (!signal.aborted) {
