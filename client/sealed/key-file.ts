@@ -1,9 +1,10 @@
 /** Reads and writes key files, and rejects those that other users can access. */
 import type { Stats } from 'node:fs';
-import { open, readFile, realpath, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, readFile, realpath, stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
+import { replaceFile } from '../../lib/host/replace-file.ts';
 import { SecretKeys } from './secret-keys.ts';
 
 const GROUP_READ = 0o040;
@@ -72,7 +73,8 @@ export async function addSecretKey(file: string, name: string): Promise<void> {
   });
   const text = SecretKeys.withNewKey(present === undefined ? '' : await readText(file), file, name);
   try {
-    await replace(present === undefined ? file : await realpath(file), text, present);
+    if (present === undefined) await replaceFile(file, text);
+    else await replaceFile(await realpath(file), text, { prepare: (handle) => keepOwner(handle, present) });
   } catch (error) {
     throw unwritable(file, error as Error);
   }
@@ -81,25 +83,11 @@ export async function addSecretKey(file: string, name: string): Promise<void> {
 const unwritable = (file: string, { message }: Error): Error =>
   otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the key file ${file}: ${message}`);
 
-async function replace(path: string, text: string, present: Stats | undefined): Promise<void> {
-  const temporary = `${path}.${process.pid}.new`;
-  const handle = await open(temporary, 'wx', 0o600);
-  try {
-    try {
-      await handle.writeFile(text);
-      // The service must still be able to read the file, as its owner or through its group, after root has added a key.
-      if (present !== undefined && process.geteuid?.() === 0) {
-        await handle.chown(present.uid, present.gid);
-        await handle.chmod(0o600 | (present.mode & GROUP_READ));
-      }
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
-    await rename(temporary, path);
-  } finally {
-    await rm(temporary, { force: true });
-  }
+/** The service must still be able to read the file, as its owner or through its group, after root has added a key. */
+async function keepOwner(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
+  if (process.geteuid?.() !== 0) return;
+  await handle.chown(uid, gid);
+  await handle.chmod(0o600 | (mode & GROUP_READ));
 }
 
 /** A text that changes with the content, mode and owner of the file. Take it before the file is read. */

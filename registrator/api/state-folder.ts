@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { replaceFile } from '../state/replace-file.ts';
+import { replaceStateFile } from '../../lib/host/replace-file.ts';
 
 /** Shares the directory with the registrations. */
 export const CATALOG_FILE = 'catalog.json';
@@ -54,7 +54,7 @@ export class StateFolder {
 
   /** Resolves when the registration of the service is on disk. */
   async save(service: string, registration: SavedRegistration): Promise<void> {
-    await replaceFile(this.pathOf(service), JSON.stringify(registration));
+    await replaceStateFile(this.pathOf(service), JSON.stringify(registration));
   }
 
   /** Renames a loaded file if an upgrade has changed the ID of its service. */

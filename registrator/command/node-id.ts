@@ -3,11 +3,12 @@
  * when the host gets another name, for example when the agent's container is created again. A copy of the directory on
  * another machine starts over with that machine's name.
  */
-import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import { readMachineId } from '../../lib/host/machine-id.ts';
+import { replaceFileSync } from '../../lib/host/replace-file.ts';
 import { HANDOVER_FILE } from '../state/lease-handover.ts';
 import { compareOrigin, type Machine, saveOrigin } from '../state/origin.ts';
 import { ADDRESS_FILE } from '../state/saved-address.ts';
@@ -40,9 +41,7 @@ export function nodeId(
       // The leases and the address are those of the previous node, whose agent may still use them.
       for (const file of origin === 'copied' ? [HANDOVER_FILE, ADDRESS_FILE] : [])
         rmSync(join(stateDir, file), { force: true });
-      // Without the flush, a power loss could leave an empty file after the rename.
-      writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
-      renameSync(`${path}.tmp`, path);
+      replaceFileSync(path, `${id}\n`);
     } catch (error) {
       throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
     }

@@ -2,12 +2,12 @@
  * Keeps the last valid definitions of each file, for an agent that restarts while the file is broken. Its services
  * would otherwise expire, and a Consul service whose check is in that file would become healthy.
  */
-import { mkdir, readFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { replaceStateFile } from '../../lib/host/replace-file.ts';
 import { objectOf } from '../../model/json.ts';
 import type { ConsulFile } from '../consul/definition/config-file.ts';
-import { replaceFile } from '../state/replace-file.ts';
 import type { Dialect } from './dialect.ts';
 
 export class LastValid {
@@ -38,8 +38,7 @@ export class LastValid {
     try {
       const text = JSON.stringify(Object.fromEntries(documents));
       if (text === (await this.#load())) return true;
-      await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 });
-      await replaceFile(this.#path, text);
+      await replaceStateFile(this.#path, text);
       this.#saved = Promise.resolve(text);
       this.#hasWarned = false;
       return true;

@@ -2,9 +2,9 @@
  * Passes the leases of a stopped agent to the next process, which then has nothing to rewrite. The file is written only
  * after the last request and is read once, so two processes never share a lease. Any failure merely costs a rewrite.
  */
-import { mkdir, readFile, unlink } from 'node:fs/promises';
+import { readFile, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { replaceFile } from './replace-file.ts';
+import { replaceStateFile } from '../../lib/host/replace-file.ts';
 
 /** Has one hexadecimal lease ID per line. */
 export const HANDOVER_FILE = 'agent-leases';
@@ -12,9 +12,7 @@ export const HANDOVER_FILE = 'agent-leases';
 export async function handOverLeases(directory: string, leases: readonly bigint[]): Promise<void> {
   if (leases.length === 0) return;
   const text = leases.map((id) => `${id.toString(16)}\n`).join('');
-  await mkdir(directory, { recursive: true, mode: 0o700 })
-    .then(() => replaceFile(join(directory, HANDOVER_FILE), text))
-    .catch(() => {});
+  await replaceStateFile(join(directory, HANDOVER_FILE), text).catch(() => {});
 }
 
 export async function inheritLeases(directory: string): Promise<bigint[]> {

@@ -1,7 +1,8 @@
 /** Records which machine a state directory belongs to, so that a cloned disk does not pass on the node's identity. */
 import { createHmac } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { replaceFileSync } from '../../lib/host/replace-file.ts';
 import { isString, objectOf } from '../../model/json.ts';
 
 const FILE = 'node-origin';
@@ -28,7 +29,7 @@ export function saveOrigin(stateDir: string, { host, machineId }: Machine): void
   if (machineId === undefined) return;
   const text = JSON.stringify({ host, machine: hash(machineId) });
   try {
-    if (text !== readOrigin(stateDir)) writeFileSync(join(stateDir, FILE), text, { flush: true });
+    if (text !== readOrigin(stateDir)) replaceFileSync(join(stateDir, FILE), text);
   } catch {
     // The agent must start on a full or read-only disk. `rosterctl failing` still reports clones.
   }

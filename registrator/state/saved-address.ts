@@ -1,6 +1,7 @@
 /** Carries the host's address to the next agent process, so that a restart does not follow a moved default route. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { replaceFileSync } from '../../lib/host/replace-file.ts';
 import { isString, objectOf } from '../../model/json.ts';
 import type { HostNetwork } from '../address/host-network.ts';
 import { type AddressRule, ruleText } from '../address/rules.ts';
@@ -20,7 +21,7 @@ export function keepAddress(stateDir: string, addressRules: readonly AddressRule
     if (ip === undefined || text === stored) return;
     try {
       mkdirSync(stateDir, { recursive: true, mode: 0o700 });
-      writeFileSync(path, text);
+      replaceFileSync(path, text);
       stored = text;
     } catch {
       // The state file warns of a full or read-only disk. The next process then follows the default route.

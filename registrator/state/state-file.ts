@@ -1,14 +1,13 @@
 /** Reads and writes the agent's state file. A failure causes one warning and never stops the agent. */
 import { existsSync, readFileSync, renameSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
 import { uptime } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { z } from 'zod';
 import { monotonicMs, readBootId } from '../../lib/host/boot.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { replaceStateFile } from '../../lib/host/replace-file.ts';
 import type { CheckState } from '../health/check.ts';
 import type { GuardState } from '../health/withdrawal-guard.ts';
-import { replaceFile } from './replace-file.ts';
 
 /** Has no `.json` suffix, because agents read every such file in the directory as a registration. */
 export const STATE_FILE = 'agent-state';
@@ -107,8 +106,7 @@ export class StateFile {
     if (text === this.#stored && !force) return true;
     const header = { format: FORMAT, boot: this.#boot, savedAtMs: monotonicMs() };
     try {
-      await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 });
-      await replaceFile(this.#path, JSON.stringify({ ...header, ...state }));
+      await replaceStateFile(this.#path, JSON.stringify({ ...header, ...state }));
     } catch (error) {
       this.#warn(
         messageOf(error),

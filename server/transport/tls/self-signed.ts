@@ -4,10 +4,11 @@
  * the hosts.
  */
 import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join, resolve } from 'node:path';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { replaceFileSync } from '../../../lib/host/replace-file.ts';
 import type { KeyPair } from './issue.ts';
 
 /** A certificate that expires sooner than this is replaced at the next start. */
@@ -43,10 +44,8 @@ export async function selfSignedFiles(
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const { cert, key } = await makeSelfSigned(hosts, validityYears, nowMs);
-    for (const [path, text] of [[keyFile, key] as const, [certFile, cert] as const]) {
-      writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
-      renameSync(`${path}.tmp`, path);
-    }
+    replaceFileSync(keyFile, key, 0o600);
+    replaceFileSync(certFile, cert, 0o600);
     return { certFile, keyFile, madeUntil: new Date(new X509Certificate(cert).validTo) };
   } catch (error) {
     const text = `cannot create a self-signed certificate in ${folder}: ${(error as Error).message}`;
