@@ -4,7 +4,10 @@ import { describeFreshness, formatFreshnessMetrics, reportHealth } from '../clie
 import { messageOf } from '../lib/host/log.ts';
 import { parseListenAddress } from '../lib/http/address.ts';
 import { listenHttp } from '../lib/http/listener.ts';
+import { createRouter, json } from '../lib/http/router.ts';
 import { CommandError, type Context, Exit } from './context.ts';
+
+const METRICS_TYPE = 'text/plain; version=0.0.4';
 
 export const LISTEN_FLAG = [
   '--listen <address>',
@@ -33,18 +36,11 @@ function listen(text: string, reader: string, tracker: FreshnessTracker): Return
   if (address === undefined) {
     throw new CommandError(`--listen: invalid address ${text}; use host:port or a socket path`, Exit.BAD_ARGUMENTS);
   }
-  const listening = listenHttp((request, response) => {
-    const readers = { [reader]: tracker.freshness };
-    const { url = '' } = request;
-    const [path] = url.split('?');
-    const send = (status: number, type: string, body: string) => {
-      response.writeHead(status, { 'content-type': type }).end(body);
-    };
-    if (path === '/health') send(200, 'application/json', `${JSON.stringify(reportHealth(url, readers))}\n`);
-    else if (path === '/metrics') send(200, 'text/plain; version=0.0.4', formatFreshnessMetrics(readers));
-    else send(404, 'text/plain', 'not found; use /health or /metrics\n');
-  }, address);
-  return listening.catch((error: unknown) => {
+  const router = createRouter({
+    '/health': (url) => json(reportHealth(url, { [reader]: tracker.freshness })),
+    '/metrics': () => ({ type: METRICS_TYPE, body: formatFreshnessMetrics({ [reader]: tracker.freshness }) }),
+  });
+  return listenHttp(router, address).catch((error: unknown) => {
     throw new CommandError(`--listen: ${messageOf(error)}`);
   });
 }

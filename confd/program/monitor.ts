@@ -2,7 +2,6 @@
  * HTTP endpoints of a running renderer: /health, /ready, /metrics and /status. The hooks of the renderer feed the
  * counters.
  */
-import type { RequestListener } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { formatHoldMetrics, type HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
@@ -10,6 +9,7 @@ import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client
 import { UsageError } from '../../core/util/usage-error.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
+import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
 import { parseListenFlag } from './settings.ts';
@@ -181,12 +181,12 @@ export class Monitor {
 
   /** Rejects with a {@link UsageError} if the address cannot be used. */
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
-    const handler: RequestListener = (request, response) => {
-      this.#answer(request.url ?? '/').then(
-        ({ status, type, text }) => response.writeHead(status, { 'content-type': type }).end(text),
-        (error: unknown) => response.writeHead(500).end(`${String(error)}\n`),
-      );
-    };
+    const handler = createRouter({
+      '/health': (url) => json(reportHealth(url, this.#readers(), this.#watched?.trouble)),
+      '/ready': () => this.#readiness(),
+      '/metrics': () => this.#metrics(),
+      '/status': () => json(this.#report()),
+    });
     const listener = await listenHttp(handler, parseListenFlag(address), { allowedHosts }).catch((error: unknown) => {
       throw new UsageError(`--listen: ${messageOf(error)}`);
     });
@@ -220,25 +220,15 @@ export class Monitor {
     return resources.map(({ dest }) => dest).filter((dest) => !this.#seenGood.has(dest));
   }
 
-  async #answer(url: string): Promise<{ status: number; type: string; text: string }> {
-    const json = (status: number, value: object) => ({
-      status,
-      type: 'application/json',
-      text: `${JSON.stringify(value)}\n`,
-    });
-    const path = url.split('?')[0];
-    if (path === '/health') return json(200, reportHealth(url, this.#readers(), this.#watched?.trouble));
-    if (path === '/status') return json(200, this.#report());
-    if (path === '/metrics') {
-      const readers = formatFreshnessMetrics(this.#readers()) + formatHoldMetrics(this.#watched?.holds ?? []);
-      const text = `${await this.#registry.metrics()}\n${readers}`;
-      return { status: 200, type: this.#registry.contentType, text };
-    }
-    if (path !== '/ready')
-      return json(404, { error: 'not found; available endpoints: /health, /ready, /metrics, /status' });
+  async #metrics(): Promise<Reply> {
+    const readers = formatFreshnessMetrics(this.#readers()) + formatHoldMetrics(this.#watched?.holds ?? []);
+    return { type: this.#registry.contentType, body: `${await this.#registry.metrics()}\n${readers}` };
+  }
+
+  #readiness(): Reply {
     // A renderer that replaces another one after a reload of the settings is ready at once.
     this.#wasDefined ||= this.#watched?.isDefined === true;
     const missing = this.#wasDefined ? this.#unready() : ['the first render'];
-    return json(missing.length === 0 ? 200 : 503, { ready: missing.length === 0, missing });
+    return json({ ready: missing.length === 0, missing }, missing.length === 0 ? 200 : 503);
   }
 }
