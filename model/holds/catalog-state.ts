@@ -1,19 +1,20 @@
 /**
  * The instances that a reader hands out, including those it holds. Every output feeds one of these with the keys that it
- * reads, and calls {@link CatalogState.settle} after each batch. It has no clock and does no I/O.
+ * reads, and calls {@link CatalogState.settle} after each batch. It has no clock and does no I/O. instance-state.ts explains
+ * when an instance is held.
  */
 import { InvalidRecord } from '../invalid-record.ts';
 import { isUsable } from '../services/catalog.ts';
 import { MARKERS_PREFIX, type MarkerOrigin } from '../services/hold-marker.ts';
-import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { readInstance } from '../services/layout.ts';
+import { AddressIndex, formatAddress } from './address-index.ts';
 import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from './hold-records.ts';
-import { type HoldPolicy, InstanceList, type MissingInstance } from './instance-list.ts';
+import { InstanceList, type MissingInstance } from './instance-list.ts';
 import { MarkerHorizon } from './marker-horizon.ts';
-import { type CatalogInstance, type Registration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
+import type { HoldPolicy } from './retention.ts';
+import { type InstanceChange, type Registration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
 
-/** An instance that a restore brought back counts only if it outlives this, which is several TTLs. */
-const UNPROVEN_MS = 120_000;
+export type { InstanceChange };
 
 export type ProbeResult = 'open' | 'refused' | 'timeout';
 
@@ -24,9 +25,6 @@ export interface InstanceKey {
   readonly id: string;
 }
 
-/** `before` or `after` is undefined if the instance came or left. */
-export type InstanceChange = readonly [before: CatalogInstance | undefined, after: CatalogInstance | undefined];
-
 export interface LostMarker {
   readonly list: InstanceList;
   readonly tracked: TrackedInstance;
@@ -35,9 +33,7 @@ export interface LostMarker {
 
 /** False once the marker has been written again or retracted, or the instance was released. */
 export function isStillLost({ list, tracked, origin }: LostMarker): boolean {
-  return (
-    tracked.mark === origin && tracked.mark.state === 'lost' && list.instances.get(tracked.instance.id) === tracked
-  );
+  return tracked.mark === origin && tracked.mark.state === 'lost' && list.has(tracked);
 }
 
 export interface Settled {
@@ -62,15 +58,13 @@ export function readRegistration({ prefix, name, id }: InstanceKey, stored: Stor
   return record instanceof InvalidRecord ? record : { ...record, prefix, value, lease, created, modified };
 }
 
-const addressOf = (instance: Instance): string => `${instance.protocol}/${formatEndpoint(instance)}`;
-
 export class CatalogState {
   readonly records = new HoldRecords();
   readonly horizon = new MarkerHorizon();
   readonly #policy: HoldPolicy;
   readonly #mergesLayouts: boolean;
   readonly #lists = new Map<string, InstanceList[]>();
-  readonly #byAddress = new Map<string, Map<TrackedInstance, InstanceList>>();
+  readonly #addresses = new AddressIndex();
   readonly #dirty = new Map<InstanceList, Set<TrackedInstance>>();
   /** Lists with a deadline, and their instances that have one of their own. */
   readonly #timed = new Map<InstanceList, Set<TrackedInstance>>();
@@ -109,29 +103,27 @@ export class CatalogState {
     const known = this.findList({ prefix, name: instance.name })?.instances.get(instance.id);
     const old = known?.records.find((each) => each.prefix === prefix);
     if (known !== undefined && old?.modified === modified && old.lease === lease && old.value === value) {
-      known.isFromDisk = false;
+      known.confirm();
       return;
     }
     // A compaction can hide a restore from the mirror.
     const isReset = isKnownReset || modified < (old?.modified ?? 0);
-    const isProtected = known?.mark !== undefined && known.mark.state !== 'retracted' && isUsable(known.instance);
-    if (isReset && isProtected && !isUsable(instance)) {
-      // The restore may have lost a later recovery, which counts as an expiry.
+    if (isReset && known !== undefined && isProtected(known) && !isUsable(instance)) {
+      // The restore may have lost a later recovery, so this counts as an expiry. The record applies when the hold ends.
       this.delete({ prefix, name: instance.name, id: instance.id });
-      known.doubted = record;
+      known.doubt(record);
       return;
     }
     const [list, tracked] = this.track(record);
-    const wasListed = known !== undefined && isUsable(known.instance) && (known.absence?.phase ?? 'held') === 'held';
-    if (!isReset) tracked.unprovenUntilMs = 0;
-    else if (!wasListed) {
-      tracked.unprovenUntilMs = nowMs + UNPROVEN_MS;
-      tracked.provenAfterMs = this.horizon.read(nowMs);
+    if (isReset && !isKnownAlive(known)) tracked.requireProof(this.horizon.read(nowMs), nowMs);
+    const isNewAddress = known === undefined || formatAddress(known.instance) !== formatAddress(instance);
+    if (!isReset && isNewAddress) {
+      for (const [other, owner] of this.#addresses.findPredecessors(record)) {
+        other.supersede(nowMs);
+        this.#touch(owner, other);
+      }
     }
-    if (!isReset && (known === undefined || addressOf(known.instance) !== addressOf(instance)))
-      this.#supersede(record, nowMs);
-    tracked.supersededMs = Number.NEGATIVE_INFINITY;
-    tracked.put(record);
+    tracked.put(record, isReset);
     this.#touch(list, tracked);
   }
 
@@ -155,7 +147,7 @@ export class CatalogState {
     if (tracked === undefined) {
       tracked = new TrackedInstance(record);
       list.instances.set(id, tracked);
-      this.#index(list, tracked);
+      this.#addresses.add(list, tracked);
       this.#touch(list, tracked);
     }
     return [list, tracked];
@@ -163,23 +155,22 @@ export class CatalogState {
 
   /** Treats a saved instance as one that the store has listed. Otherwise, it counts as removed if it has no marker. */
   confirm(tracked: TrackedInstance): void {
-    tracked.isFromDisk = false;
+    tracked.confirm();
   }
 
   /** Forgets an instance that the reader no longer reads, or whose address has refused a connection. */
   release(list: InstanceList, tracked: TrackedInstance): void {
-    if (list.instances.get(tracked.instance.id) !== tracked) return;
+    if (!list.has(tracked)) return;
     list.release(tracked);
     this.#touch(list, tracked);
   }
 
+  /** A refusal ends the hold. A timeout only hides the instance, because the network may be at fault. */
   noteProbe(list: InstanceList, held: MissingInstance, result: ProbeResult): void {
-    const { absence } = held;
-    const isListed = result === 'open';
+    const wasHidden = held.isHidden;
+    held.apply({ kind: 'probed', isOpen: result === 'open' });
     if (result === 'refused') this.release(list, held);
-    else if (absence.isListed !== isListed) this.#touch(list, held);
-    absence.isListed = isListed;
-    absence.isProbed = true;
+    else if (held.isHidden !== wasHidden) this.#touch(list, held);
   }
 
   setRecord(prefix: RecordPrefix, key: string, value: string | undefined): void {
@@ -202,7 +193,7 @@ export class CatalogState {
         const { mark } = tracked;
         if (range.prefix !== MARKERS_PREFIX || mark === undefined || mark.state === 'retracted') continue;
         if (this.records.describeMarker(list.name, id).marker !== undefined) continue;
-        mark.state = 'lost';
+        tracked.setMarkState('lost');
         lost.push({ list, tracked, origin: mark });
       }
     }
@@ -210,9 +201,8 @@ export class CatalogState {
   }
 
   retract(lost: LostMarker): void {
-    const { mark } = lost.tracked;
-    if (mark === undefined || !isStillLost(lost)) return;
-    mark.state = 'retracted';
+    if (!isStillLost(lost)) return;
+    lost.tracked.setMarkState('retracted');
     this.#touch(lost.list, lost.tracked);
   }
 
@@ -229,42 +219,36 @@ export class CatalogState {
       lists.add(list);
       this.#settleList(list, instances, nowMs, changes);
       for (const tracked of instances) {
-        const { doubted, mark, instance } = tracked;
-        if (doubted === undefined || (list.instances.get(instance.id) === tracked && mark?.state !== 'retracted'))
-          continue;
-        tracked.doubted = undefined;
-        this.put(doubted, nowMs);
+        const doubted = !list.has(tracked) || tracked.mark?.state === 'retracted' ? tracked.takeDoubted() : undefined;
+        if (doubted !== undefined) this.put(doubted, nowMs);
       }
     }
     return { lists: [...lists], changes };
   }
 
   #settleList(list: InstanceList, dirty: Set<TrackedInstance>, nowMs: number, changes: InstanceChange[]): void {
-    const isMember = (tracked: TrackedInstance): boolean => list.instances.get(tracked.instance.id) === tracked;
     const arrived = new Set<TrackedInstance>();
     for (const tracked of dirty) {
-      if (!isMember(tracked)) continue;
+      if (!list.has(tracked)) continue;
       if (tracked.published?.state !== 'up' || tracked.published.held) arrived.add(tracked);
       const { instance } = tracked;
       tracked.update(this.records.describeMarker(list.name, instance.id), nowMs);
-      list.note(tracked);
+      list.noteUpdate(tracked);
       if (tracked.mark !== undefined) this.horizon.note(tracked.mark.writtenMs, nowMs);
       if (tracked.instance === instance) continue;
-      this.#unindex(instance, tracked);
-      this.#index(list, tracked);
+      this.#addresses.delete(tracked, instance);
+      this.#addresses.add(list, tracked);
     }
-    this.#supersedeDuplicates(list, dirty, nowMs);
+    for (const duplicate of this.#addresses.findDuplicates(list, dirty, nowMs)) duplicate.supersede(nowMs);
     for (const tracked of list.applyRules(this.records.describeList(list.name), arrived, nowMs)) dirty.add(tracked);
 
     const timed = this.#timed.get(list) ?? new Set<TrackedInstance>();
     for (const tracked of dirty) {
-      const { absence, published } = tracked;
-      const isKept = isMember(tracked);
-      const isListed = isKept && (absence === undefined || (tracked.isHeld && absence.isListed));
-      tracked.published = isListed ? tracked.view : undefined;
-      if (tracked.published !== published) changes.push([published, tracked.published]);
-      if (!isKept) this.#unindex(tracked.instance, tracked);
-      if (isKept && Number.isFinite(tracked.dueMs)) timed.add(tracked);
+      const isReleased = !list.has(tracked);
+      const change = tracked.publish(isReleased);
+      if (change !== undefined) changes.push(change);
+      if (isReleased) this.#addresses.delete(tracked, tracked.instance);
+      if (!isReleased && Number.isFinite(tracked.dueMs)) timed.add(tracked);
       else timed.delete(tracked);
     }
     if (timed.size > 0 || Number.isFinite(list.dueMs)) this.#timed.set(list, timed);
@@ -275,46 +259,17 @@ export class CatalogState {
     else this.#lists.delete(list.name);
   }
 
-  /** Another program now listens at the address, so a probe would no longer say anything about the earlier instance. */
-  #supersede({ instance, lease, created }: Registration, nowMs: number): void {
-    if (instance.port === 0) return;
-    for (const [other, list] of this.#byAddress.get(addressOf(instance)) ?? []) {
-      const isSame = other.instance.name === instance.name && other.instance.id === instance.id;
-      if (isSame || other.record.lease === lease) continue;
-      // Revisions cannot be compared across a restore, which only a missing instance can predate.
-      if (other.absence === undefined && other.record.modified >= created) continue;
-      other.supersededMs = nowMs;
-      this.#touch(list, other);
-    }
-  }
-
-  /** A renamed host or cluster registers its addresses twice. Holding one copy would undo a drain of the other. */
-  #supersedeDuplicates(list: InstanceList, changed: Iterable<TrackedInstance>, nowMs: number): void {
-    if (!list.hasMissing) return;
-    const instances = Array.from(changed, ({ instance }) => instance).filter(({ port }) => port !== 0);
-    for (const address of new Set(instances.map(addressOf))) {
-      const copies = [...(this.#byAddress.get(address) ?? [])].flatMap(([each, owner]) => (owner === list ? each : []));
-      const registered = copies.filter(({ absence }) => absence === undefined);
-      for (const each of copies) {
-        if (each.absence && registered.some((other) => other.standsInFor(each, nowMs))) each.supersededMs = nowMs;
-      }
-    }
-  }
-
-  #index(list: InstanceList, tracked: TrackedInstance): void {
-    const address = addressOf(tracked.instance);
-    this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Map()).set(tracked, list));
-  }
-
-  #unindex(instance: Instance, tracked: TrackedInstance): void {
-    const address = addressOf(instance);
-    const found = this.#byAddress.get(address);
-    if (found?.delete(tracked) && found.size === 0) this.#byAddress.delete(address);
-  }
-
   #touch(list: InstanceList, tracked?: TrackedInstance): void {
     const dirty = this.#dirty.get(list) ?? new Set<TrackedInstance>();
     if (tracked !== undefined) dirty.add(tracked);
     this.#dirty.set(list, dirty);
   }
 }
+
+/** Whether the rules for holds would apply if it expired. */
+const isProtected = ({ mark, instance }: TrackedInstance): boolean =>
+  mark !== undefined && mark.state !== 'retracted' && isUsable(instance);
+
+/** Whether the whole list had it before a restore, so that its record is not just a leftover in the backup. */
+const isKnownAlive = (known: TrackedInstance | undefined): boolean =>
+  (known?.state.kind === 'registered' || known?.state.kind === 'held') && isUsable(known.instance);

@@ -8,10 +8,8 @@ export const WHOLE_SERVICE = 'service';
 export const isZone = (group: Group): boolean => group.startsWith('zone:');
 
 export function listGroups({ tags, attrs: { zone } }: Pick<Instance, 'tags' | 'attrs'>): Group[] {
-  const groups = new Set<Group>([WHOLE_SERVICE]);
-  for (const tag of tags) groups.add(`tag:${tag}`);
-  if (zone !== undefined) groups.add(`zone:${zone}`);
-  return [...groups];
+  const groups: Group[] = [WHOLE_SERVICE, ...new Set(tags.map((tag) => `tag:${tag}` as const))];
+  return zone === undefined ? groups : [...groups, `zone:${zone}`];
 }
 
 /** The groups in which the instance receives traffic. */
@@ -19,18 +17,7 @@ export function listServedGroups(instance: Pick<Instance, 'tags' | 'attrs' | 'we
   return instance.weight === 0 ? [] : listGroups(instance);
 }
 
-export class GroupCounts {
-  readonly #counts = new Map<Group, number>();
-
-  constructor(groups: readonly Group[]) {
-    this.add(groups);
-  }
-
-  add(groups: readonly Group[]): void {
-    for (const group of groups) this.#counts.set(group, this.get(group) + 1);
-  }
-
-  get(group: Group): number {
-    return this.#counts.get(group) ?? 0;
-  }
+export function countGroups(groups: readonly Group[], counts = new Map<Group, number>()): Map<Group, number> {
+  for (const group of groups) counts.set(group, (counts.get(group) ?? 0) + 1);
+  return counts;
 }

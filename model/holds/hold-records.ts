@@ -2,8 +2,8 @@
 import { InvalidRecord } from '../invalid-record.ts';
 import { type HoldMarker, MARKERS_PREFIX, readMarker } from '../services/hold-marker.ts';
 import { OVERRIDES_PREFIX, readOverride } from '../services/override.ts';
-import type { ListFacts } from './instance-list.ts';
-import type { MarkerFacts } from './tracked-instance.ts';
+import type { MarkerFacts } from './mark.ts';
+import type { ListFacts } from './retention.ts';
 
 export const RECORD_PREFIXES = [MARKERS_PREFIX, OVERRIDES_PREFIX] as const;
 export type RecordPrefix = (typeof RECORD_PREFIXES)[number];

@@ -5,18 +5,36 @@ import { isWriter } from '../services/hold-marker.ts';
 import { type Instance, readDocument } from '../services/instance.ts';
 import { type CatalogState, type InstanceKey, readRegistration } from './catalog-state.ts';
 import type { InstanceList } from './instance-list.ts';
-import type { Absence, Mark, Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
+import { type InstanceState, REGISTERED } from './instance-state.ts';
+import type { Mark } from './mark.ts';
+import type { Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
 
 const FORMAT = 1;
 export const CHUNK_CHARS = 128 * 1024;
 
 type SavedRecord = StoredValue & { readonly prefix: string };
 
+/** The names of the missing states in the format. */
+const PHASES = {
+  undecided: 'new',
+  removed: 'removed',
+  recentReserve: 'removed',
+  agedReserve: 'reserved',
+  held: 'held',
+} as const;
+
+interface SavedAbsence {
+  readonly sinceMs: number;
+  readonly phase: (typeof PHASES)[keyof typeof PHASES];
+  readonly isListed: boolean;
+  readonly isReserve?: boolean;
+}
+
 interface SavedInstance {
   readonly id: string;
   readonly records: readonly SavedRecord[];
   readonly mark?: Mark | undefined;
-  readonly absence?: Omit<Absence, 'isProbed'> | undefined;
+  readonly absence?: SavedAbsence | undefined;
   readonly isUnproven?: true | undefined;
 }
 
@@ -38,33 +56,33 @@ export function saveCatalog(state: CatalogState, revision: number, confirmedMs: 
   return { format: FORMAT, revision, confirmedMs, lists: state.lists().map(saveList) };
 }
 
-function saveList({ name, instances, before }: InstanceList): SavedList {
-  const kept = [...instances.values()].filter(({ absence, mark }) => absence === undefined || mark !== undefined);
-  return { name, instances: kept.map(saveInstance), before: [...before.values()] };
+function saveList({ name, instances, baseline }: InstanceList): SavedList {
+  const kept = [...instances.values()].filter(({ isMissing, isMarked }) => !isMissing || isMarked);
+  return { name, instances: kept.map(saveInstance), before: [...baseline.values()] };
 }
 
-function saveInstance({
-  instance,
-  record,
-  lastRecords,
-  mark,
-  absence,
-  unprovenUntilMs,
-}: TrackedInstance): SavedInstance {
+function saveInstance(tracked: TrackedInstance): SavedInstance {
+  const { instance, record, lastRecords, mark, isUnproven } = tracked;
   const records = [saveRecord(record)];
   for (const other of lastRecords) if (other.prefix !== record.prefix) records.push(saveRecord(other));
-  return {
-    id: instance.id,
-    records,
-    mark: mark && { ...mark },
-    absence: absence && {
-      sinceMs: absence.sinceMs,
-      phase: absence.phase,
-      isListed: absence.isListed,
-      ...(absence.isReserve && { isReserve: true }),
-    },
-    isUnproven: unprovenUntilMs > 0 || undefined,
-  };
+  const absence = saveState(tracked);
+  return { id: instance.id, records, mark: mark && { ...mark }, absence, isUnproven: isUnproven || undefined };
+}
+
+function saveState({ state, isHidden, isReserve }: TrackedInstance): SavedAbsence | undefined {
+  if (state.kind === 'registered') return undefined;
+  return { sinceMs: state.sinceMs, phase: PHASES[state.kind], isListed: !isHidden, ...(isReserve && { isReserve }) };
+}
+
+function restoreState(absence: SavedAbsence | undefined, nowMs: number): InstanceState {
+  if (absence === undefined) return REGISTERED;
+  const { phase, isListed, isReserve } = absence;
+  // The clock may have been set back.
+  const sinceMs = Math.min(absence.sinceMs, nowMs);
+  if (phase === 'new') return { kind: 'undecided', sinceMs };
+  if (phase === 'removed' && !isReserve) return { kind: 'removed', sinceMs };
+  const kind = ({ removed: 'recentReserve', reserved: 'agedReserve', held: 'held' } as const)[phase];
+  return { kind, sinceMs, isHidden: !isListed, isProbed: false };
 }
 
 function saveRecord({ prefix, value, lease, created, modified }: Registration): SavedRecord {
@@ -109,15 +127,11 @@ export function restoreCatalog(
       const [list, tracked] = state.track(first);
       restored = list;
       if (absence === undefined) for (const each of registrations) state.put(each, nowMs, isUnproven);
-      tracked.lastRecords = registrations;
-      tracked.isFromDisk = true;
-      tracked.mark = mark && { ...mark };
-      // The clock may have been set back.
-      tracked.absence = absence && { ...absence, sinceMs: Math.min(absence.sinceMs, nowMs), isProbed: false };
+      tracked.restore(registrations, mark && { ...mark }, restoreState(absence, nowMs));
     }
     for (const each of before) {
       const instance = readDocument({ name, id: each.id }, JSON.stringify(each));
-      if (!(instance instanceof InvalidRecord)) restored?.before.set(each.id, instance);
+      if (!(instance instanceof InvalidRecord)) restored?.baseline.set(each.id, instance);
     }
   }
 }
@@ -147,6 +161,4 @@ const isMark = ({ leases, fixedMs = 0, writer, writtenMs, state, forgottenAt }: 
   isString(forgottenAt);
 
 const isAbsence = ({ sinceMs, phase, isListed }: Fields): boolean =>
-  typeof sinceMs === 'number' &&
-  isOneOf(phase, ['new', 'removed', 'reserved', 'held']) &&
-  typeof isListed === 'boolean';
+  typeof sinceMs === 'number' && isOneOf(phase, Object.values(PHASES)) && typeof isListed === 'boolean';

@@ -1,10 +1,9 @@
-/** What a reader knows about one instance: its records in the store, its hold marker, and whether it has gone missing. */
-
+/** What a reader knows about one instance: its records in the store, its mark and its state. */
 import { isUsable } from '../services/catalog.ts';
-import type { HoldMarker, MarkerOrigin } from '../services/hold-marker.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
-import { listServedGroups } from './groups.ts';
+import { type InstanceEvent, type InstanceState, REGISTERED, transition } from './instance-state.ts';
+import { type Mark, type MarkerFacts, updateMark } from './mark.ts';
 
 /**
  * The layouts arrive on separate watches. An instance keeps its tags and attributes this long while only its `address`
@@ -13,6 +12,8 @@ import { listServedGroups } from './groups.ts';
 const DETAILS_GRACE_MS = 10_000;
 /** How long a registration of the same address excludes a hold. It can precede the expiry by a TTL. */
 const SUPERSEDED_MS = 120_000;
+/** An instance that a restore brought back counts only if it outlives this, which is several TTLs. */
+const UNPROVEN_MS = 120_000;
 
 /** The value and metadata of an instance's key. */
 export interface StoredValue {
@@ -36,173 +37,214 @@ export interface CatalogInstance extends Instance {
   readonly held?: true;
 }
 
-export interface Mark extends MarkerOrigin {
-  /** The instance's leases when a marker last covered it. */
-  readonly leases: readonly string[];
-  readonly fixedMs: number | undefined;
-  /** `lost`: a list lacked the marker. It still counts until its writer's record shows that it was deleted. */
-  state: 'present' | 'lost' | 'retracted';
-  /** The service's latest `forget` while the marker was present. A later one retracts a lost marker. */
-  readonly forgottenAt: string;
-}
+/** `before` or `after` is undefined if the instance came or left. */
+export type InstanceChange = readonly [before: CatalogInstance | undefined, after: CatalogInstance | undefined];
 
-export interface Absence {
-  readonly sinceMs: number;
-  /**
-   * `new` until the rule for mass expiry has been applied. A `removed` instance becomes `reserved` if it is still needed
-   * for one of its tags when it no longer counts as a recent expiry.
-   */
-  phase: 'new' | 'removed' | 'reserved' | 'held';
-  /** It is one of a minority, but of the majority for one of its tags or its zone, and held in such lists only. */
-  isReserve?: boolean;
-  /** Whether a held instance is handed out. */
-  isListed: boolean;
-  isProbed: boolean;
-}
-
-/** What the store says about an instance's marker. */
-export interface MarkerFacts {
-  readonly marker: HoldMarker | undefined;
-  /** The previous marker, if it was deleted recently. */
-  readonly deleted: HoldMarker | undefined;
-  /** Whether the service's markers have been read. */
-  readonly isKnown: boolean;
-  readonly forgottenAt: string;
-}
-
+/** Readers use the getters. Only this directory calls the methods. */
 export class TrackedInstance {
-  /** The records that are in the store. */
-  records: readonly Registration[] = [];
-  /** The same, but kept when the last one is deleted. */
-  lastRecords: readonly Registration[];
-  /** The record that outputs show. */
-  record: Registration;
-  mark: Mark | undefined;
-  absence: Absence | undefined;
-  /** The store has not confirmed what was read from disk. */
-  isFromDisk = false;
-  /** Until then, this may be a dead instance that a restore has brought back. */
-  unprovenUntilMs = 0;
-  /** A marker that was written later is not from the backup, and proves that the instance is alive. */
-  provenAfterMs = Number.POSITIVE_INFINITY;
-  /** When another instance last registered this address. */
-  supersededMs = Number.NEGATIVE_INFINITY;
-  /** What listeners were last told. */
-  published: CatalogInstance | undefined;
-  /** A failure or drain that a restore may have brought back. It takes effect when the instance is released. */
-  doubted: Registration | undefined;
+  #state = REGISTERED;
+  #mark: Mark | undefined;
+  #records: readonly Registration[] = [];
+  #lastRecords: readonly Registration[];
+  #record: Registration;
+  #isFromDisk = false;
+  #unproven: { readonly untilMs: number; readonly horizonMs: number } | undefined;
+  #doubted: Registration | undefined;
+  #supersededMs = Number.NEGATIVE_INFINITY;
   #wasMarked = false;
   #detailsUntilMs = 0;
   #view: CatalogInstance | undefined;
+  #published: CatalogInstance | undefined;
 
   constructor(record: Registration) {
-    this.record = record;
-    this.lastRecords = [record];
+    this.#record = record;
+    this.#lastRecords = [record];
+  }
+
+  get state(): InstanceState {
+    return this.#state;
+  }
+
+  get mark(): Readonly<Mark> | undefined {
+    return this.#mark;
+  }
+
+  /** The records that are in the store, one for each layout. */
+  get records(): readonly Registration[] {
+    return this.#records;
+  }
+
+  /** The same, but kept when the last one is deleted. */
+  get lastRecords(): readonly Registration[] {
+    return this.#lastRecords;
+  }
+
+  /** The record that outputs show. */
+  get record(): Registration {
+    return this.#record;
   }
 
   get instance(): Instance {
-    return this.record.instance;
+    return this.#record.instance;
   }
 
   /** The same object for as long as nothing changes, so that outputs can cache by identity. */
   get view(): CatalogInstance {
-    const { instance, created, modified } = this.record;
-    const isHeld = this.absence !== undefined;
-    if (this.#view === undefined || (this.#view.held === true) !== isHeld) {
-      this.#view = { ...instance, created, modified, ...(isHeld && { held: true }) };
+    const { instance, created, modified } = this.#record;
+    if (this.#view === undefined || (this.#view.held === true) !== this.isMissing) {
+      this.#view = { ...instance, created, modified, ...(this.isMissing && { held: true }) };
     }
     return this.#view;
   }
 
+  /** What listeners were last told. */
+  get published(): CatalogInstance | undefined {
+    return this.#published;
+  }
+
   /** When {@link update} must be called although nothing has changed. */
   get dueMs(): number {
-    return Math.min(this.#detailsUntilMs || Number.POSITIVE_INFINITY, this.unprovenUntilMs || Number.POSITIVE_INFINITY);
+    const detailsUntilMs = this.#detailsUntilMs || Number.POSITIVE_INFINITY;
+    return Math.min(detailsUntilMs, this.#unproven?.untilMs ?? Number.POSITIVE_INFINITY);
   }
 
   get isMarked(): boolean {
-    return this.mark !== undefined;
+    return this.#mark !== undefined;
   }
 
   get isMissing(): boolean {
-    return this.absence !== undefined;
+    return this.#state.kind !== 'registered';
   }
 
   /** Infinity if it is registered. */
   get missingSinceMs(): number {
-    return this.absence?.sinceMs ?? Number.POSITIVE_INFINITY;
+    return this.#state.kind === 'registered' ? Number.POSITIVE_INFINITY : this.#state.sinceMs;
   }
 
-  /** It is missing, and the rules for holds have not decided on it, so only the guard can list it. */
   get isUndecided(): boolean {
-    return this.absence?.phase === 'new';
+    return this.#state.kind === 'undecided';
   }
 
-  /** For the whole service or as a reserve, whether or not it is hidden. */
+  get isReserve(): boolean {
+    return this.#state.kind === 'recentReserve' || this.#state.kind === 'agedReserve';
+  }
+
+  /** In a majority or as a reserve, whether or not it is hidden. */
   get isHeld(): boolean {
-    return this.absence?.phase === 'held' || this.absence?.isReserve === true;
+    return this.#state.kind === 'held' || this.isReserve;
   }
 
-  /** It is missing, and stays out of every list until a probe succeeds. */
   get isHidden(): boolean {
-    return this.absence?.isListed === false;
+    return 'isHidden' in this.#state && this.#state.isHidden;
   }
 
   get isProbed(): boolean {
-    return this.absence?.isProbed === true;
+    return 'isProbed' in this.#state && this.#state.isProbed;
   }
 
-  /** Whether it is registered, usable and known to be more than a leftover. */
+  /** The store has not confirmed what was read from disk. */
+  get isFromDisk(): boolean {
+    return this.#isFromDisk;
+  }
+
+  /** It may be a dead instance that a restore has brought back. It is listed, but fills no vacancy and is not held. */
+  get isUnproven(): boolean {
+    return this.#unproven !== undefined;
+  }
+
   get isServing(): boolean {
-    return this.absence === undefined && isUsable(this.instance) && this.unprovenUntilMs === 0;
+    return !this.isMissing && isUsable(this.instance) && !this.isUnproven;
   }
 
   isSuperseded(atMs: number): boolean {
-    return this.supersededMs > atMs - SUPERSEDED_MS;
+    return this.#supersededMs > atMs - SUPERSEDED_MS;
   }
 
-  /** Whether its agent reports on the address of `missing`, for every list that `missing` was in. */
-  standsInFor(missing: TrackedInstance, nowMs: number): boolean {
-    if (this.absence !== undefined || this.record.lease === missing.record.lease) return false;
-    if (this.isFromDisk || this.unprovenUntilMs > 0 || this.isSuperseded(nowMs)) return false;
-    // It may be about to expire in the same outage.
-    if (isUsable(this.instance) && (this.mark?.state !== 'present' || this.mark.fixedMs === 0)) return false;
-    const groups = listServedGroups(this.instance);
-    return listServedGroups(missing.instance).every((group) => groups.includes(group));
+  /** The only way in which the state changes, apart from {@link restore}. */
+  apply(event: InstanceEvent): void {
+    this.#state = transition(this.#state, event);
   }
 
-  put(record: Registration): void {
-    if (this.doubted?.prefix === record.prefix) this.doubted = undefined;
-    this.records = [...this.records.filter(({ prefix }) => prefix !== record.prefix), record];
-    this.isFromDisk = false;
+  restore(records: readonly Registration[], mark: Mark | undefined, state: InstanceState): void {
+    this.#lastRecords = records;
+    this.#mark = mark;
+    this.#state = state;
+    this.#isFromDisk = true;
+  }
+
+  confirm(): void {
+    this.#isFromDisk = false;
+  }
+
+  /** `isReset`: the record may be from a backup. Any other write proves that the instance is alive. */
+  put(record: Registration, isReset: boolean): void {
+    if (!isReset) this.#unproven = undefined;
+    this.delete(record.prefix);
+    this.#records = [...this.#records, record];
+    this.#supersededMs = Number.NEGATIVE_INFINITY;
+    this.confirm();
   }
 
   delete(prefix: string): void {
-    if (this.doubted?.prefix === prefix) this.doubted = undefined;
-    this.records = this.records.filter((record) => record.prefix !== prefix);
+    if (this.#doubted?.prefix === prefix) this.#doubted = undefined;
+    this.#records = this.#records.filter((record) => record.prefix !== prefix);
+  }
+
+  supersede(nowMs: number): void {
+    this.#supersededMs = nowMs;
+  }
+
+  setMarkState(state: 'lost' | 'retracted'): void {
+    if (this.#mark !== undefined) this.#mark.state = state;
+  }
+
+  /** A marker that was written after `horizonMs` is not from the backup, and proves that the instance is alive. */
+  requireProof(horizonMs: number, nowMs: number): void {
+    this.#unproven = { untilMs: nowMs + UNPROVEN_MS, horizonMs };
+  }
+
+  /** Sets aside a failure or drain that a restore may have brought back, until the store changes that key. */
+  doubt(record: Registration): void {
+    this.#doubted = record;
+  }
+
+  takeDoubted(): Registration | undefined {
+    const doubted = this.#doubted;
+    this.#doubted = undefined;
+    return doubted;
+  }
+
+  /** Returns the change, if listeners must be told of one. */
+  publish(isReleased: boolean): InstanceChange | undefined {
+    const before = this.#published;
+    const isVisible = !isReleased && (!this.isMissing || (this.isHeld && !this.isHidden));
+    this.#published = isVisible ? this.view : undefined;
+    return this.#published === before ? undefined : [before, this.#published];
   }
 
   /** Derives the state from the records and the marker. Both may arrive in any order. */
   update(facts: MarkerFacts, nowMs: number): void {
-    if (this.unprovenUntilMs <= nowMs) this.unprovenUntilMs = 0;
-    this.#wasMarked ||= this.mark !== undefined;
-    const latest = this.records.findLast(({ layout }) => layout === 'json') ?? this.records.at(-1);
+    this.#wasMarked ||= this.isMarked;
+    const latest = this.#records.findLast(({ layout }) => layout === 'json') ?? this.#records.at(-1);
     if (latest === undefined) {
       this.#detailsUntilMs = 0;
-      this.absence ??= { sinceMs: nowMs, phase: 'new', isListed: true, isProbed: false };
+      this.apply({ kind: 'missing', nowMs });
     } else {
-      this.lastRecords = this.records;
-      this.absence = undefined;
-      if (!this.#keepsDetails(latest, nowMs) && latest !== this.record) {
-        this.record = latest;
+      this.#lastRecords = this.#records;
+      this.apply({ kind: 'registered' });
+      if (!this.#keepsDetails(latest, nowMs) && latest !== this.#record) {
+        this.#record = latest;
         this.#view = undefined;
       }
     }
-    this.#updateMark(facts);
-    if (this.mark !== undefined && this.mark.writtenMs > this.provenAfterMs) this.unprovenUntilMs = 0;
+    this.#mark = updateMark(this.#mark, this.#lastRecords, facts);
+    if (this.#unproven === undefined) return;
+    const { untilMs, horizonMs } = this.#unproven;
+    if (nowMs >= untilMs || (this.#mark !== undefined && this.#mark.writtenMs > horizonMs)) this.#unproven = undefined;
   }
 
   #keepsDetails(latest: Registration, nowMs: number): boolean {
-    const { layout, instance } = this.record;
+    const { layout, instance } = this.#record;
     const losesDetails = this.#wasMarked && layout === 'json' && latest.layout === 'address' && isUsable(instance);
     if (losesDetails && formatEndpoint(instance) === formatEndpoint(latest.instance)) {
       this.#detailsUntilMs ||= nowMs + DETAILS_GRACE_MS;
@@ -210,25 +252,5 @@ export class TrackedInstance {
     }
     this.#detailsUntilMs = 0;
     return false;
-  }
-
-  #updateMark({ marker, deleted, isKnown, forgottenAt }: MarkerFacts): void {
-    const records = this.lastRecords;
-    const latest = marker ?? deleted;
-    if (latest !== undefined && records.every(({ prefix, lease }) => latest.leases[prefix] === lease)) {
-      const { fixedMs, writer, writtenMs } = latest;
-      const leases = records.map(({ lease }) => lease);
-      const state = marker === undefined ? 'retracted' : 'present';
-      this.mark = { leases, fixedMs, writer, writtenMs, state, forgottenAt };
-      return;
-    }
-    const { mark } = this;
-    if (mark === undefined) return;
-    if (records.some(({ lease }) => !mark.leases.includes(lease))) this.mark = undefined;
-    else if (marker !== undefined) {
-      // With another lease, the owner has registered the instance again, and that record has yet to arrive.
-      if (!records.some(({ prefix }) => prefix in marker.leases)) mark.state = 'retracted';
-      else if (mark.state === 'lost') mark.state = 'present';
-    } else if (mark.state === 'lost' ? forgottenAt > mark.forgottenAt : isKnown) mark.state = 'retracted';
   }
 }

@@ -142,6 +142,11 @@ describe('expired instances', () => {
     expect(new Reader('abcd').expire('ab').wait(60_000).expire('c').list()).toBe('d');
   });
 
+  it('give up the place of the earliest expiry first', () => {
+    const reader = new Reader('abcd').expire('ab').wait(30_000).expire('c').probe('ab', 'open');
+    expect(reader.register('x').list()).toBe('a* c* d x');
+  });
+
   it('need no probe if they left a moment before the majority formed', () => {
     expect(new Reader('abcd').expire('ab').wait(20).expire('c').list()).toBe('a* b* c* d');
   });
@@ -465,6 +470,21 @@ describe('a saved catalog', () => {
       next.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, marker);
     }
     expect([next.register('x').list(), next.wait(10).list()]).toEqual(['a* b* x', 'x']);
+  });
+
+  it.each([
+    [{ phase: 'new', isListed: true }, 'undecided'],
+    [{ phase: 'removed', isListed: true }, 'removed'],
+    [{ phase: 'removed', isListed: false, isReserve: true }, 'recentReserve'],
+    [{ phase: 'reserved', isListed: true, isReserve: true }, 'agedReserve'],
+    [{ phase: 'held', isListed: false }, 'held'],
+  ])('reads and writes %j, as version 0.3.0 does, for the state %s', (fields, kind) => {
+    const text = JSON.stringify(saveCatalog(new Reader('a').expire('a').state, 9, 1));
+    const saved = JSON.parse(text, (key, value) => (key === 'absence' ? { sinceMs: 5, ...fields } : value));
+    const { state, now } = new Reader();
+    restoreCatalog(state, readSavedCatalog(saved) as SavedCatalog, () => true, now);
+    expect(state.lists('web')[0]!.instances.get('a')!.state.kind).toBe(kind);
+    expect(saveCatalog(state, 9, 1)).toEqual(saved);
   });
 
   it('releases instances that were forgotten in the meantime', () => {

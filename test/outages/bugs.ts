@@ -5,7 +5,9 @@ import type { Bug } from './task.ts';
 const OUTAGE_BUGS: readonly Bug[] = [
   {
     name: 'never-holds',
-    patches: [{ file: 'model/holds/instance-list', find: "isMajority ? 'held' : 'removed'", replace: "'removed'" }],
+    patches: [
+      { file: 'model/holds/instance-list', find: "isMajority ? 'majority' : 'minority'", replace: "'minority'" },
+    ],
     faults: ['partitionHosts'],
     checker: 'availability',
   },
@@ -23,7 +25,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
   {
     name: 'holds-deregistered',
-    patches: [{ file: 'model/holds/instance-list', find: "mark.state === 'retracted' || ", replace: '' }],
+    patches: [{ file: 'model/holds/retention', find: "mark.state === 'retracted'", replace: 'false' }],
     faults: ['deregisterInstances'],
     checker: 'removal',
   },
@@ -41,7 +43,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
   {
     name: 'holds-unmarked',
-    patches: [{ file: 'model/holds/instance-list', find: 'mark === undefined || !isInformed', replace: '!isInformed' }],
+    patches: [{ file: 'model/holds/retention', find: 'mark === undefined || ', replace: '' }],
     faults: ['partitionHosts'],
     checker: 'leased-keys',
   },

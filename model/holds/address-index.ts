@@ -1,0 +1,58 @@
+/**
+ * A probe only shows that something listens at an address. An instance whose address belongs to another is therefore
+ * *superseded*: it is not held, and its hold ends. This index covers all services of a reader.
+ */
+import { isUsable } from '../services/catalog.ts';
+import { formatEndpoint, type Instance } from '../services/instance.ts';
+import { listServedGroups } from './groups.ts';
+import type { InstanceList } from './instance-list.ts';
+import type { Registration, TrackedInstance } from './tracked-instance.ts';
+
+export const formatAddress = (instance: Instance): string => `${instance.protocol}/${formatEndpoint(instance)}`;
+
+export class AddressIndex {
+  readonly #byAddress = new Map<string, Map<TrackedInstance, InstanceList>>();
+
+  add(list: InstanceList, tracked: TrackedInstance): void {
+    const address = formatAddress(tracked.instance);
+    this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Map()).set(tracked, list));
+  }
+
+  delete(tracked: TrackedInstance, indexed: Instance): void {
+    const address = formatAddress(indexed);
+    const found = this.#byAddress.get(address);
+    if (found?.delete(tracked) && found.size === 0) this.#byAddress.delete(address);
+  }
+
+  /** The instances that had the address of a new registration before it, under another lease. */
+  *findPredecessors({ instance, lease, created }: Registration): Iterable<[TrackedInstance, InstanceList]> {
+    if (instance.port === 0) return;
+    for (const [other, list] of this.#byAddress.get(formatAddress(instance)) ?? []) {
+      const isSame = other.instance.name === instance.name && other.instance.id === instance.id;
+      if (isSame || other.record.lease === lease) continue;
+      // Revisions cannot be compared across a restore, which only a missing instance can predate.
+      if (other.isMissing || other.record.modified < created) yield [other, list];
+    }
+  }
+
+  /** A renamed host or cluster registers its addresses twice. Holding one copy would undo a drain of the other. */
+  *findDuplicates(list: InstanceList, changed: Iterable<TrackedInstance>, nowMs: number): Iterable<TrackedInstance> {
+    if (!list.hasMissing) return;
+    const instances = Array.from(changed, ({ instance }) => instance).filter(({ port }) => port !== 0);
+    for (const address of new Set(instances.map(formatAddress))) {
+      const copies = [...(this.#byAddress.get(address) ?? [])].flatMap(([each, owner]) => (owner === list ? each : []));
+      const registered = copies.filter(({ isMissing }) => !isMissing);
+      yield* copies.filter((each) => each.isMissing && registered.some((other) => standsIn(other, each, nowMs)));
+    }
+  }
+}
+
+/** Whether the agent of `other` reports on the address of `missing`, for every group that `missing` was in. */
+function standsIn(other: TrackedInstance, missing: TrackedInstance, nowMs: number): boolean {
+  if (other.record.lease === missing.record.lease) return false;
+  if (other.isFromDisk || other.isUnproven || other.isSuperseded(nowMs)) return false;
+  // It may be about to expire in the same outage.
+  if (isUsable(other.instance) && (other.mark?.state !== 'present' || other.mark.fixedMs === 0)) return false;
+  const groups = listServedGroups(other.instance);
+  return listServedGroups(missing.instance).every((group) => groups.includes(group));
+}

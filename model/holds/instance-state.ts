@@ -1,0 +1,106 @@
+/**
+ * The states of an instance in a reader. Start here.
+ *
+ * When an agent loses the store, the leases of its instances expire although the instances may be working. A reader
+ * therefore *holds* expired instances, which means that it keeps listing them, if they are most of a service, tag or zone.
+ * It tells expiry from deregistration by the instance's marker (mark.ts), and probes held addresses over TCP.
+ *
+ *   registered --missing--> undecided --minority--> removed --shortage--> recentReserve --aged--> agedReserve
+ *                               |                      |                       |
+ *                               +----------------------+-----------------------+----majority----> held
+ *
+ * Every missing state also has two exits. The instance registers again, or it is *released*: its list forgets it for
+ * good. It is released when:
+ *
+ * - its time is over, or it turns out to be deregistered, drained or otherwise ruled out (retention.ts);
+ * - another instance takes its address (address-index.ts);
+ * - a probe is refused (`CatalogState.noteProbe`);
+ * - it is `held` and all its groups are full again, or is a reserve and no group needs it (list-rules.ts).
+ *
+ * Invariants:
+ *
+ * 1. A registered instance is always in its list, whatever its health. Held instances are added, and displace nothing.
+ * 2. An instance leaves `undecided` only if it was healthy and has a marker. Keys and markers arrive on separate watches,
+ *    so the marker may come after the expiry, and its deletion after the hold has begun.
+ * 3. While an instance is missing, its state only moves along the arrows, and `sinceMs` never changes. Every deadline
+ *    counts from `sinceMs`, so nothing extends a hold.
+ * 4. A `removed` instance returns only after a successful probe, unless it left a moment ago or is exempt from probes.
+ * 5. Being held is not the same as being listed. `InstanceList.selectHeld` decides that for each filter.
+ *
+ * Example, with `*` for held: of `a b c d`, `a` and `b` expire, which leaves `c d`. When `c` expires 30 s later, all three
+ * are held: the list is `c* d`, and `a* b* c* d` after the probes. A new `x` takes one place, giving `a* c* d x`.
+ */
+
+/** Expiries this close together are treated as if they had arrived in one batch. */
+const SIMULTANEOUS_MS = 500;
+
+interface Missing {
+  /** When the reader found the last of the instance's keys missing. */
+  readonly sinceMs: number;
+}
+
+interface Probed extends Missing {
+  /** It stays out of every list until a probe succeeds: the last one timed out, or invariant 4 applies. */
+  readonly isHidden: boolean;
+  /** Whether this process has a probe result. A reader's first answer waits briefly for one. */
+  readonly isProbed: boolean;
+}
+
+export type InstanceState =
+  /** At least one of its keys is in the store. */
+  | { readonly kind: 'registered' }
+  /** Not yet put to the majority rule, which happens at once if it can be held. Otherwise, only the guard lists it. */
+  | ({ readonly kind: 'undecided' } & Missing)
+  /** It expired in a minority and is not listed. It is remembered for a minute, because more may expire. */
+  | ({ readonly kind: 'removed' } & Missing)
+  /** It expired in a majority of the service, and is listed wherever there is a vacancy. */
+  | ({ readonly kind: 'held' } & Probed)
+  /** It expired in a minority, but one of its groups needs it. It is listed only where reserves outnumber the rest. */
+  | ({ readonly kind: 'recentReserve' } & Probed)
+  /** A reserve that expired over a minute ago. It is listed in the same way, but no longer counts toward a majority. */
+  | ({ readonly kind: 'agedReserve' } & Probed);
+
+/** A decision of the rules in list-rules.ts. */
+interface Verdict {
+  /** `majority`, `minority`: of the service's recent expiries. `shortage`: most of one of its groups is missing. */
+  readonly kind: 'majority' | 'minority' | 'shortage';
+  readonly nowMs: number;
+  readonly needsProbe: boolean;
+}
+
+export type InstanceEvent =
+  | Verdict
+  | { readonly kind: 'registered' }
+  | { readonly kind: 'missing'; readonly nowMs: number }
+  /** Its time in the current state is over. */
+  | { readonly kind: 'aged' }
+  | { readonly kind: 'probed'; readonly isOpen: boolean };
+
+export const REGISTERED: InstanceState = { kind: 'registered' };
+
+/** An event that has no arrow from the current state changes nothing. */
+export function transition(state: InstanceState, event: InstanceEvent): InstanceState {
+  switch (event.kind) {
+    case 'registered':
+      return REGISTERED;
+    case 'missing':
+      return state.kind === 'registered' ? { kind: 'undecided', sinceMs: event.nowMs } : state;
+    case 'minority':
+      return state.kind === 'undecided' ? { ...state, kind: 'removed' } : state;
+    case 'majority':
+      if (state.kind === 'undecided') return { ...state, kind: 'held', isHidden: false, isProbed: false };
+      if (state.kind === 'removed') return relist('held', state, event);
+      return state.kind === 'recentReserve' ? { ...state, kind: 'held' } : state;
+    case 'shortage':
+      return state.kind === 'removed' ? relist('recentReserve', state, event) : state;
+    case 'aged':
+      return state.kind === 'recentReserve' ? { ...state, kind: 'agedReserve' } : state;
+    case 'probed':
+      return 'isProbed' in state ? { ...state, isHidden: !event.isOpen, isProbed: true } : state;
+  }
+}
+
+/** Invariant 4. */
+function relist(kind: 'held' | 'recentReserve', { sinceMs }: Missing, { nowMs, needsProbe }: Verdict): InstanceState {
+  return { kind, sinceMs, isHidden: needsProbe && nowMs - sinceMs >= SIMULTANEOUS_MS, isProbed: false };
+}

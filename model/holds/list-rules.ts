@@ -1,0 +1,88 @@
+/**
+ * The rules that compare the missing instances of a service with the rest. All are pure; `InstanceList` applies them.
+ *
+ * `serving` are the registered, healthy instances. `baseline` are the instances that were serving before the current
+ * outage, including those that have since expired. A group is the whole service, a tag or a zone.
+ */
+import type { Instance } from '../services/instance.ts';
+import { countGroups, type Group, isZone, listGroups, listServedGroups, WHOLE_SERVICE } from './groups.ts';
+import type { TrackedInstance } from './tracked-instance.ts';
+
+/** The expiries of one outage are up to a third of a TTL apart. Readers do not know TTLs; this covers up to 30 s. */
+export const SAME_OUTAGE_MS = 10_000;
+/** Fewer unmarked instances often stop together on purpose, as in a restart. */
+const GUARDED_MIN = 3;
+
+type Instances = readonly Instance[];
+type Missing = readonly TrackedInstance[];
+
+// Majority: a few expiries mean that hosts have died, but most of a service expiring points to the network or the store.
+
+/** Exactly half is a minority. `expired` counts the instances that are held, and the holdable ones of the last minute. */
+export function isMajority(expired: number, baseline: number, serving: number): boolean {
+  return 2 * expired > baseline || expired > serving;
+}
+
+/**
+ * The instances that cannot be held and were lost just before the first expiry. They belong in the baseline, or their
+ * return would displace a held instance. Those that were lost later are in it already.
+ */
+export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired: Missing): Instance[] {
+  const firstMs = expired.reduce((ms, { missingSinceMs }) => Math.min(ms, missingSinceMs), Number.POSITIVE_INFINITY);
+  return [...lostAtMs].filter(([, ms]) => firstMs - SAME_OUTAGE_MS <= ms && ms <= firstMs).map(([lost]) => lost);
+}
+
+// Vacancies: `held` instances only fill a group up to its size in the baseline, so replacements take their places.
+
+/** The held instances for which none of their groups has room. They are released. */
+export function findDisplaced(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
+  const [sizes, filled] = [countGroups(baseline.flatMap(listGroups)), countGroups(serving.flatMap(listGroups))];
+  return held.filter(({ instance }) => !listGroups(instance).some((group) => hasRoom(group, sizes, filled)));
+}
+
+/**
+ * The held instances that one list shows, given only the instances that match its filter. Each needs room in the list and
+ * in all its tags, because a replica may have taken over the tag of an old primary. It needs no room in its zone, whose
+ * new instances may replace those of another zone.
+ */
+export function fillVacancies(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
+  const [sizes, filled] = [countGroups(baseline.flatMap(listGroups)), countGroups(serving.flatMap(listGroups))];
+  return held.filter(({ instance }) => {
+    const groups = listGroups(instance);
+    const fits = groups.every((group) => isZone(group) || hasRoom(group, sizes, filled));
+    if (fits) countGroups(groups, filled);
+    return fits;
+  });
+}
+
+/** An instance can have joined a group since the baseline was taken, so every group has room for one. */
+function hasRoom(group: Group, sizes: ReadonlyMap<Group, number>, filled: ReadonlyMap<Group, number>): boolean {
+  return (filled.get(group) ?? 0) < (sizes.get(group) ?? 1);
+}
+
+// Reserves: a minority can be most of a tag or zone, or all that remains when the rest is drained. Weight 0 does not count.
+
+/**
+ * The instances of a minority that outnumber the serving ones in one of their groups. A tag or zone gains reserves only at
+ * an expiry: otherwise, draining a new primary would bring back the old one.
+ */
+export function findNeeded(minority: Missing, serving: Instances, hasExpiry: boolean): Set<TrackedInstance> {
+  const lost = countGroups(minority.flatMap(({ instance }) => listServedGroups(instance)));
+  const left = countGroups(serving.flatMap(listServedGroups));
+  const isNeeded = ({ instance, isReserve }: TrackedInstance): boolean =>
+    listServedGroups(instance)
+      .filter((group) => group === WHOLE_SERVICE || hasExpiry || isReserve)
+      .some((group) => (lost.get(group) ?? 0) > (left.get(group) ?? 0));
+  return new Set(minority.filter(isNeeded));
+}
+
+/** A list shows all the reserves that match its filter if they outnumber its other instances, and otherwise none. */
+export function showsReserves(reserves: number, others: Instances): boolean {
+  return reserves > others.filter(({ weight }) => weight > 0).length;
+}
+
+// The guard: outputs that call `InstanceList.guarded` also keep undecided instances for a short time, without probes.
+
+export function showsGuarded(undecided: number, usable: number): boolean {
+  return undecided > usable && (undecided >= GUARDED_MIN || usable === 0);
+}

@@ -1,0 +1,53 @@
+/**
+ * An agent keeps a marker in the store for each healthy instance. The marker outlives the instance's lease, and the agent
+ * deletes it before any deliberate removal, so an instance that is missing while its marker exists has expired. A mark is
+ * what a reader remembers of that marker.
+ */
+import type { HoldMarker, MarkerOrigin } from '../services/hold-marker.ts';
+
+export interface Mark extends MarkerOrigin {
+  /** The instance's leases when a marker last covered it. */
+  readonly leases: readonly string[];
+  /** From the attribute `hold`: hold it this long without probes. 0: never hold it. */
+  readonly fixedMs: number | undefined;
+  /**
+   * - `present`: the marker is in the store.
+   * - `lost`: a re-list lacked it, which a restore or rebuild would explain. It counts as present until the reader learns
+   *   from its writer's record that it was deleted.
+   * - `retracted`: it was deleted, so the instance is not held.
+   */
+  state: 'present' | 'lost' | 'retracted';
+  /** The service's latest `forget` while the marker was present. A later one retracts a lost marker. */
+  readonly forgottenAt: string;
+}
+
+/** What the store says about an instance's marker. */
+export interface MarkerFacts {
+  readonly marker: HoldMarker | undefined;
+  /** The previous marker, if it was deleted recently. */
+  readonly deleted: HoldMarker | undefined;
+  /** Whether the service's markers have been read. */
+  readonly isKnown: boolean;
+  readonly forgottenAt: string;
+}
+
+type Leased = Readonly<Record<'prefix' | 'lease', string>>;
+
+/** A marker covers only the leases that it names. Until another does, `mark` keeps its identity and changes its state. */
+export function updateMark(mark: Mark | undefined, records: readonly Leased[], facts: MarkerFacts): Mark | undefined {
+  const { marker, deleted, isKnown, forgottenAt } = facts;
+  const latest = marker ?? deleted;
+  if (latest !== undefined && records.every(({ prefix, lease }) => latest.leases[prefix] === lease)) {
+    const { fixedMs, writer, writtenMs } = latest;
+    const state = marker === undefined ? 'retracted' : 'present';
+    return { leases: records.map(({ lease }) => lease), fixedMs, writer, writtenMs, state, forgottenAt };
+  }
+  if (mark === undefined || records.some(({ lease }) => !mark.leases.includes(lease))) return undefined;
+  if (marker === undefined) {
+    const isDeleted = mark.state === 'lost' ? forgottenAt > mark.forgottenAt : isKnown;
+    if (isDeleted) mark.state = 'retracted';
+  } else if (!records.some(({ prefix }) => prefix in marker.leases)) mark.state = 'retracted';
+  // With another lease, the owner has registered the instance again, and that record has yet to arrive.
+  else if (mark.state === 'lost') mark.state = 'present';
+  return mark;
+}

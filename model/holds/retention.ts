@@ -1,0 +1,68 @@
+/** The rules for one missing instance: whether it can be held, and when its time is over. All are pure. */
+import { isUsable } from '../services/catalog.ts';
+import type { TrackedInstance } from './tracked-instance.ts';
+
+/** Expiries within this time count as one event. */
+export const EXPIRY_WINDOW_MS = 60_000;
+
+export interface HoldPolicy {
+  /** The limit on any hold, usually 24 hours; 0 turns holds off. */
+  readonly maxMs: number;
+  /** Whether held instances must accept connections. */
+  readonly isProbing: boolean;
+  /** How long the guard keeps instances whose removal cannot be told from expiry, usually a minute. */
+  readonly guardMs: number;
+}
+
+export interface ListFacts {
+  /** False if the reader cannot read the markers or overrides, and so could hold an instance that was removed. */
+  readonly isInformed: boolean;
+  isDrained(id: string): boolean;
+}
+
+export function needsProbe({ mark }: TrackedInstance, { isProbing }: HoldPolicy): boolean {
+  return isProbing && mark?.fixedMs === undefined;
+}
+
+/** Whether the instance takes part in the rules of list-rules.ts. */
+export function isHoldable(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy, nowMs: number): boolean {
+  const { state, mark, instance } = tracked;
+  if (state.kind === 'held' || state.kind === 'agedReserve') return true;
+  if (mark === undefined || !facts.isInformed || nowMs >= heldUntilMs(tracked, policy)) return false;
+  return !needsProbe(tracked, policy) || (instance.protocol === 'tcp' && instance.port !== 0);
+}
+
+/** When the instance leaves its current state: a recent reserve ages, and any other instance is released. */
+export function keptUntilMs(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy): number {
+  if (isRuledOut(tracked, facts)) return 0;
+  const { kind } = tracked.state;
+  const windowEndMs = tracked.missingSinceMs + EXPIRY_WINDOW_MS;
+  if (kind === 'held' || kind === 'agedReserve') return heldUntilMs(tracked, policy);
+  if (kind === 'recentReserve') return Math.min(windowEndMs, heldUntilMs(tracked, policy));
+  // Even an unmarked instance is remembered, because its marker may be about to arrive.
+  return Math.max(windowEndMs, guardedUntilMs(tracked, policy));
+}
+
+/** 0 unless the guard applies. It covers the instances that the rules for holds could not decide on. */
+export function guardedUntilMs(tracked: TrackedInstance, { guardMs }: HoldPolicy): number {
+  return tracked.isUndecided && tracked.mark?.fixedMs === undefined ? tracked.missingSinceMs + guardMs : 0;
+}
+
+function heldUntilMs({ missingSinceMs, mark }: TrackedInstance, { maxMs }: HoldPolicy): number {
+  return missingSinceMs + Math.min(maxMs, mark?.fixedMs ?? maxMs);
+}
+
+/** Such an instance is released at once, from any state, and not even the guard lists it. */
+function isRuledOut(tracked: TrackedInstance, facts: ListFacts): boolean {
+  const { instance, mark } = tracked;
+  // A saved instance without a marker may have been deregistered while the reader was stopped.
+  const isDeregistered = mark === undefined ? tracked.isFromDisk : mark.state === 'retracted';
+  return (
+    isDeregistered ||
+    mark?.fixedMs === 0 ||
+    !isUsable(instance) ||
+    tracked.isUnproven ||
+    tracked.isSuperseded(tracked.missingSinceMs) ||
+    facts.isDrained(instance.id)
+  );
+}
