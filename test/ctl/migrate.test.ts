@@ -173,7 +173,9 @@ describe('rosterctl migrate', () => {
     await to.server.start();
     await expect.poll(() => state(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
     interrupt.abort();
-    expect(await running).toMatchObject({ code: 5, stderr: 'Interrupted. Run the same command again to resume.\n' });
+    // A slow restart makes the migration stale for a while.
+    const stderr = /^(?:migration is (?:stale: .*|current)\n)*Interrupted\. Run the same command again to resume\.\n$/;
+    expect(await running).toMatchObject({ code: 5, stderr: expect.stringMatching(stderr) });
 
     await from.client.put('/c', '2');
     await from.client.put('/c', '3');
