@@ -1,7 +1,6 @@
 /** The instances of a service, as `roster registrator` registers them, followed live. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { within } from '../../lib/host/wait.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import { readSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
@@ -9,12 +8,11 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { namesCheck, wrong } from '../call-options.ts';
-import { CatalogReader, GUARD_MS } from '../holds/catalog-reader.ts';
-import { prefixRange } from '../key.ts';
+import { CatalogFeed } from '../holds/catalog-feed.ts';
+import { CatalogReader } from '../holds/catalog-reader.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
-import { mirror } from '../mirror/mirror.ts';
 import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
 
 export interface ResolveOptions extends LiveOptions {
@@ -58,15 +56,12 @@ export interface ServiceInstance extends Instance {
 
 export class Service extends Live<readonly ServiceInstance[]> {
   readonly name: string;
-  readonly #client: KeyCalls;
   /** The prefixes of the layouts, each with a trailing slash. */
   readonly #roots: readonly string[];
   readonly #zone: string | undefined;
   readonly #hasFile: boolean;
   readonly #reader: CatalogReader;
-  readonly #skipped = new SkippedKeys(warnOfSkipped);
-  /** By root, once it has been listed. */
-  readonly #revisions = new Map<string, number>();
+  readonly #feed: CatalogFeed;
   #loading: Promise<void> | undefined;
   #isLive = false;
   /** Whether the service's instances have markers, so that an empty list is no accident. */
@@ -86,7 +81,6 @@ export class Service extends Live<readonly ServiceInstance[]> {
       options,
     );
     this.name = name;
-    this.#client = client;
     this.#roots = roots;
     this.#zone = options.zone;
     this.#hasFile = options.snapshot !== undefined;
@@ -98,13 +92,20 @@ export class Service extends Live<readonly ServiceInstance[]> {
         tracker: this.tracker,
         log: warningLogger(name),
         mergesLayouts: true,
-        guardMs: keepMs ?? GUARD_MS,
+        guardMs: keepMs,
         onChange: ({ lists }) => {
           if (lists.length > 0) void this.#publish();
         },
       },
     );
     void this.#reader.demand();
+    const layouts = roots.map((root) => ({ root }));
+    this.#feed = new CatalogFeed(name, layouts, {
+      reader: this.#reader,
+      skipped: new SkippedKeys(warnOfSkipped),
+      mirrorOptions: this.mirrorOptions(client.closed),
+      onUpdate: () => this.#update(),
+    });
   }
 
   /**
@@ -136,7 +137,9 @@ export class Service extends Live<readonly ServiceInstance[]> {
   protected async follow(signal: AbortSignal): Promise<void> {
     this.#loading ??= this.#load();
     await this.#loading;
-    await within(signal, (until) => Promise.race(this.#roots.map((root) => this.#followLayout(root, until))));
+    // `Live` has reported the failure of an earlier call under the default source.
+    this.tracker.forget(undefined);
+    await this.#feed.follow(signal);
   }
 
   /** The first value comes from the file if the store cannot be read. */
@@ -167,25 +170,16 @@ export class Service extends Live<readonly ServiceInstance[]> {
     this.#wasMarked = this.#lists().some(({ instances }) => [...instances.values()].some(({ isMarked }) => isMarked));
   }
 
-  async #followLayout(root: string, signal: AbortSignal): Promise<void> {
-    const range = `${root}${this.name}/`;
-    // The first layout uses the default source, under which `Live` reports errors of its own.
-    const source = root === this.#roots[0] ? undefined : root;
-    for await (const update of mirror(this.#client, prefixRange(range), this.mirrorOptions(signal, source))) {
-      if (update.kind === 'progress') continue;
-      this.#reader.apply(root, range, update, this.#skipped);
-      this.#revisions.set(root, update.revision);
-      if (!this.#roots.every((each) => this.#revisions.has(each))) continue;
-      this.#reader.settle();
-      if (!this.#isLive) await this.#reader.verified(this.#lists());
-      this.#isLive = true;
-      await this.#publish();
-    }
+  async #update(): Promise<void> {
+    this.#reader.settle();
+    if (!this.#isLive) await this.#reader.verified(this.#lists());
+    this.#isLive = true;
+    await this.#publish();
   }
 
   async #publish(): Promise<void> {
     if (!this.#isLive) return this.revise(this.#instances());
-    const revision = Math.max(...this.#revisions.values());
+    const revision = this.#feed.revision;
     await this.received(
       this.#hasFile ? { revision, layers: this.#layers(), catalog: this.#reader.save() } : { revision, layers: [] },
     );

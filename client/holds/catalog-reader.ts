@@ -1,23 +1,15 @@
 /** Runs a {@link CatalogState} for an output: mirrors the markers, probes held instances, keeps time and saves it. */
-import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import {
-  CatalogState,
-  type InstanceKey,
-  readRegistration,
-  type Settled,
-  splitInstanceKey,
-} from '../../model/holds/catalog-state.ts';
+import { CatalogState, type InstanceKey, readRegistration, type Settled } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import { restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
 import type { StoredValue } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
-import type { MirrorClient, MirrorUpdate } from '../mirror/mirror.ts';
-import type { SkippedKeys } from '../skipped-keys.ts';
+import type { MirrorClient } from '../mirror/mirror.ts';
 import { textOf } from '../text/entry.ts';
 import { BUMPED_REVISIONS_MIN } from '../watch/checkpoint.ts';
 import { CatalogSaver, type CatalogStorage, loadCatalog } from './catalog-storage.ts';
@@ -27,7 +19,7 @@ import { type HoldStatus, toHoldStatus } from './report.ts';
 
 export const UNPROBED_HOLD_MS = 5 * 60_000;
 /** How long `resolve` and xDS keep instances without a marker if most of them disappear together. */
-export const GUARD_MS = 60_000;
+const GUARD_MS = 60_000;
 /** Limit on the wait for the first probes, which stays below the timeout of DNS clients. */
 const FIRST_PROBE_WAIT_MS = 800;
 /** Probe results that arrive together are applied together. */
@@ -47,10 +39,13 @@ export interface CatalogReaderParts {
   readonly tracker: FreshnessTracker;
   readonly log: Logger;
   readonly mergesLayouts: boolean;
-  readonly guardMs: number;
+  /** Default: 60 s, or the limit on holds if that is shorter. */
+  readonly guardMs?: number | undefined;
   /** Called for changes that do not come from the output's own keys: markers, probes and deadlines. */
   onChange(settled: Settled): void;
 }
+
+export const formatKey = ({ prefix, name, id }: InstanceKey): string => `${prefix}${name}/${id}`;
 
 export function toStoredValue(kv: KeyValue): StoredValue {
   return {
@@ -63,6 +58,7 @@ export function toStoredValue(kv: KeyValue): StoredValue {
 
 export class CatalogReader {
   readonly state: CatalogState;
+  readonly client: MirrorClient;
   readonly #parts: CatalogReaderParts;
   readonly #storage: CatalogStorage | undefined;
   readonly #mirrors: RecordMirrors;
@@ -85,9 +81,10 @@ export class CatalogReader {
   #wasDenied = false;
 
   constructor({ maxMs, probe = probeTcp, storage }: HoldOptions, parts: CatalogReaderParts) {
-    const { client, tracker, log, guardMs, mergesLayouts } = parts;
+    const { client, tracker, log, mergesLayouts, guardMs = Math.min(GUARD_MS, maxMs ?? GUARD_MS) } = parts;
     const policy = { maxMs: maxMs ?? (probe ? HOLD_MS_MAX : UNPROBED_HOLD_MS), isProbing: probe !== false, guardMs };
     this.state = new CatalogState(policy, mergesLayouts);
+    this.client = client;
     this.#parts = parts;
     this.#storage = storage;
     const onChange = (): void => parts.onChange(this.settle());
@@ -98,7 +95,7 @@ export class CatalogReader {
       onChange,
       onDenied: (prefix) => this.#warnOfDenial(prefix),
     });
-    if (maxMs === 0) void this.#mirrors.close();
+    if (maxMs === 0) this.#mirrors.close();
     this.#prober = new Prober(probe || probeTcp, (list, held, result) => {
       this.state.noteProbe(list, held, result);
       this.#settleAt(this.#nowMs() + BATCH_MS);
@@ -159,42 +156,6 @@ export class CatalogReader {
     return undefined;
   }
 
-  /** For outputs that mirror a layout themselves: `range` is its prefix, or that of one service within it. */
-  apply(
-    prefix: string,
-    range: string,
-    update: Exclude<MirrorUpdate, { kind: 'progress' }>,
-    skipped: SkippedKeys,
-  ): void {
-    const store = (kv: KeyValue, isDeleted: boolean, isReset = false): string => {
-      const text = byteStringToUtf8(kv.key);
-      const key = splitInstanceKey(text);
-      let reason: string | undefined;
-      if (key?.prefix !== prefix) reason = 'the key must be <prefix>/<name>/<id>';
-      else if (isDeleted) this.state.delete(key);
-      else reason = this.put(key, toStoredValue(kv), isReset)?.reason;
-      skipped.set(text, isDeleted ? undefined : reason);
-      return text;
-    };
-    if (update.kind === 'events') {
-      for (const { type, kv } of update.events) store(kv, type === EventType.values.DELETE);
-    } else {
-      const isReset = this.beginList(update.revision, update.cause === 'start', update.cause === 'reset');
-      const listed = new Set(update.kvs.map((kv) => store(kv, false, isReset)));
-      this.deleteAll(prefix, listed);
-      skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(range) });
-    }
-    skipped.flush();
-  }
-
-  /** Deletes the records of a layout. */
-  deleteAll(prefix: string, except: ReadonlySet<string> = new Set()): void {
-    for (const { name, instances } of this.state.lists()) {
-      for (const id of instances.keys())
-        if (!except.has(`${prefix}${name}/${id}`)) this.state.delete({ prefix, name, id });
-    }
-  }
-
   /** Must be called after each batch of keys. */
   settle(): Settled {
     const settled = this.state.settle(this.#nowMs());
@@ -241,7 +202,8 @@ export class CatalogReader {
     clearTimeout(this.#timer);
     clearTimeout(this.#announcement);
     this.#prober.close();
-    await Promise.all([this.#saver?.close(), this.#mirrors.close()]);
+    this.#mirrors.close();
+    await this.#saver?.close();
   }
 
   /** Not before the first list, which shows whether missing markers were lost in a reset. */

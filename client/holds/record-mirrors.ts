@@ -27,7 +27,6 @@ export interface RecordMirrorParts {
 export class RecordMirrors {
   readonly #parts: RecordMirrorParts;
   readonly #followed = new Map<string, AbortController>();
-  readonly #running = new Set<Promise<void>>();
   #resetUntilMs = Number.NEGATIVE_INFINITY;
   #resumedFromMs: number | undefined;
   #isClosed = false;
@@ -46,7 +45,7 @@ export class RecordMirrors {
     for (const name of added) {
       const stop = new AbortController();
       this.#followed.set(name, stop);
-      for (const prefix of RECORD_PREFIXES) this.#spawn(this.#run({ prefix, name }, stop.signal));
+      for (const prefix of RECORD_PREFIXES) void this.#run({ prefix, name }, stop.signal);
     }
   }
 
@@ -59,15 +58,9 @@ export class RecordMirrors {
     this.#resetUntilMs = performance.now() + RESET_WINDOW_MS;
   }
 
-  async close(): Promise<void> {
+  close(): void {
     this.#isClosed = true;
     for (const stop of this.#followed.values()) stop.abort();
-    await Promise.all(this.#running);
-  }
-
-  #spawn(work: Promise<void>): void {
-    const running = work.finally(() => this.#running.delete(running));
-    this.#running.add(running);
   }
 
   async #run(range: RecordRange, signal: AbortSignal): Promise<void> {
@@ -100,7 +93,7 @@ export class RecordMirrors {
         search = new AbortController();
         // After so long, the record of a writer that has stopped cleanly may have expired.
         if (gapMs >= HOLD_MS_MAX && !isReset) for (const each of lost) state.retract(each);
-        else this.#spawn(this.#follow(lost, search.signal));
+        else void this.#follow(lost, search.signal);
         this.#resumedFromMs = undefined;
       } else {
         for (const { type, kv } of update.events) {

@@ -176,11 +176,10 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     if (this.#known !== undefined && !this.#stop.signal.aborted) this.#show({ ...this.#known, value });
   }
 
-  /** The options for a mirror of the keys. `source` tells apart mirrors that run at the same time. */
-  protected mirrorOptions(signal: AbortSignal, source?: unknown): TailOptions {
+  /** The options for a mirror of the keys. */
+  protected mirrorOptions(signal: AbortSignal): TailOptions {
     return {
       signal,
-      source,
       tracker: this.tracker,
       onError: (error) => this.#fail(error, 'unreadable'),
       onConfirmed: () => {

@@ -120,9 +120,9 @@ export class FreshnessTracker {
     this.#resetMs = performance.now();
   }
 
-  /** The source is no longer read. */
+  /** The source is no longer read. A closed tracker keeps it, so that the time of its confirmation can be saved. */
   forget(key: unknown): void {
-    if (this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
+    if (!this.#isClosed && this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
   }
 
   /** Stops the reports. */

@@ -1,5 +1,5 @@
 /** Keeps the keys of held instances in the renderer's tree, where every key function sees them. */
-import { CatalogReader, type HoldOptions, toStoredValue } from '../../client/holds/catalog-reader.ts';
+import { CatalogReader, formatKey, type HoldOptions, toStoredValue } from '../../client/holds/catalog-reader.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
@@ -20,8 +20,6 @@ export interface HeldKeyParts {
   /** Called when a marker, a probe or a deadline has changed the tree. */
   onChange(changes: readonly Change[]): void;
 }
-
-const formatKey = ({ prefix, name }: Omit<InstanceKey, 'id'>, id: string): string => `${prefix}${name}/${id}`;
 
 export class HeldKeys {
   readonly #reader: CatalogReader;
@@ -44,7 +42,7 @@ export class HeldKeys {
 
   /** Adds the saved instances to the tree, so that the first list shows which are missing. Has an effect only once. */
   async load(isRead: (key: string) => boolean): Promise<void> {
-    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key, key.id))).then(() => this.#showSaved());
+    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key))).then(() => this.#showSaved());
     this.#parts.onChange((await this.#loading).splice(0));
   }
 
@@ -104,9 +102,9 @@ export class HeldKeys {
 
   #showSaved(): Change[] {
     const changes: (Change | undefined)[] = [];
-    for (const list of this.#reader.state.lists()) {
-      for (const [id, { isMissing, record }] of list.instances) {
-        if (!isMissing) changes.push(this.#parts.stored.set(formatKey(list, id), record.value));
+    for (const { prefix, name, instances } of this.#reader.state.lists()) {
+      for (const [id, { isMissing, record }] of instances) {
+        if (!isMissing) changes.push(this.#parts.stored.set(formatKey({ prefix, name, id }), record.value));
       }
     }
     return changes.filter((change) => change !== undefined);
@@ -116,9 +114,9 @@ export class HeldKeys {
     const { stored, tree } = this.#parts;
     const changes: (Change | undefined)[] = [];
     for (const list of lists) {
-      const held = new Map(
-        list.selectHeld().map(({ instance, record }) => [formatKey(list, instance.id), record.value]),
-      );
+      const { prefix } = list;
+      const held = new Map<string, string>();
+      for (const { instance, record } of list.selectHeld()) held.set(formatKey({ ...instance, prefix }), record.value);
       for (const key of this.#shown.get(list) ?? []) {
         if (!held.has(key) && tree.node(key)?.isHeld) changes.push(stored.delete(key));
       }

@@ -1,5 +1,6 @@
 /** The instances behind `service` and `services`. Follows a service from the first time that a template asks for it. */
-import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
+import { CatalogFeed, type FeedParts, formatDirectory, ROOTS } from '../../client/holds/catalog-feed.ts';
+import { CatalogReader, type HoldOptions } from '../../client/holds/catalog-reader.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type MirrorClient, readConfirmed } from '../../client/mirror/mirror.ts';
@@ -17,7 +18,6 @@ import type { InstanceRecord } from '../../model/services/layout.ts';
 import { Activity } from '../keys/activity.ts';
 import { ChangePacer } from './change-pacer.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
-import { type FeedParts, formatDirectory, ServiceFeed } from './service-feed.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
 
 /** Limit on the services that have watches of their own. */
@@ -25,6 +25,8 @@ export const FOLLOWED_SERVICES_MAX = 10_000;
 
 /** The pause between searches for other spellings of the services that have no instances. */
 const VARIANTS_INTERVAL_MS = 5_000;
+
+const LAYOUTS = [{ root: ROOTS.address }, { root: ROOTS.json, isOptional: true }];
 
 export interface ServiceOrigin {
   readonly client: MirrorClient;
@@ -48,11 +50,10 @@ export class ServiceCatalog {
   readonly #untagged: UntaggedWarning;
   readonly #activity = new Activity();
   readonly #requested = new Set<string>();
-  readonly #feeds = new Map<string, ServiceFeed>();
+  readonly #feeds = new Map<string, CatalogFeed>();
   /** The feeds that templates can use, with the access that they were last told about. */
-  readonly #ready = new Map<ServiceFeed, string>();
-  readonly #verifying = new Set<ServiceFeed>();
-  readonly #closing = new Set<Promise<void>>();
+  readonly #ready = new Map<CatalogFeed, string>();
+  readonly #verifying = new Set<CatalogFeed>();
   /** The services that have had an `address` record, so that an empty list is not due to a denied `json` layout. */
   readonly #seen = new Set<string>();
   /** The sorted tags of each service, as JSON. */
@@ -67,34 +68,33 @@ export class ServiceCatalog {
   #failure: RosterError | undefined;
   #givesUp = false;
   #hasWarned = false;
-  #isClosed = false;
 
   constructor({ client, hold = {} }: ServiceOrigin, log: Logger, listener: CatalogListener) {
     this.#log = log;
     this.#listener = listener;
     const tracker = trackFreshness('catalog', log);
     this.#tracker = tracker;
-    const guardMs = Math.min(GUARD_MS, hold.maxMs ?? GUARD_MS);
     const onChange = (settled: Settled): void => this.#publish(settled);
-    this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, guardMs, onChange });
+    this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, onChange });
     void this.#reader.demand();
     this.#pacer = new ChangePacer((names) => listener.onChange(names));
     this.#untagged = new UntaggedWarning((name) => this.recordsOf(name), log);
+    const onError = (error: RosterError): void => {
+      if (this.#givesUp && !this.#isLoaded) this.#failure = error;
+      this.#activity.tell();
+    };
     this.#parts = {
-      client,
-      tracker,
+      mirrorOptions: { tracker, onError, isGrouped: true },
       reader: this.#reader,
       skipped: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
       supplies: (feed, name) => (this.#feeds.get(name) ?? this.#feeds.get(ALL_SERVICES)) === feed,
       onUpdate: (feed) => this.#update(feed),
+      // The templates that request the service report it.
+      onDenied: () => {},
       onLost: (tracked) => {
         // Otherwise, a saved instance without a marker would count as removed while the renderer was stopped.
         this.#reader.state.confirm(tracked);
         for (const record of tracked.records) this.#lost.add(record);
-      },
-      onError: (error) => {
-        if (this.#givesUp && !this.#isLoaded) this.#failure = error;
-        this.#activity.tell();
       },
     };
   }
@@ -129,7 +129,7 @@ export class ServiceCatalog {
       if (feed === undefined) this.#requested.add(name);
       return false;
     }
-    if (feed.access.address === 'denied') throw denied(formatDirectory('address', name), 'cannot list the instances');
+    if (feed.isDenied) throw denied(formatDirectory(ROOTS.address, name), 'cannot list the instances');
     const isSeen = name === ALL_SERVICES ? this.#seen.size > 0 : this.#seen.has(name);
     if (!isSeen) this.expectDetails(name, 'cannot confirm that there are no instances');
     return true;
@@ -137,16 +137,16 @@ export class ServiceCatalog {
 
   /** Throws unless the `json` layout is readable. */
   expectDetails(name: string, problem: string): void {
-    if (!this.hasDetails(name)) throw denied(formatDirectory('json', name), problem);
+    if (!this.hasDetails(name)) throw denied(formatDirectory(ROOTS.json, name), problem);
   }
 
   /** Called when a template filters the service by tag or attribute. */
   noteFilter(name: string): void {
-    if (!this.#isClosed) this.#untagged.check(name, this.#givesUp);
+    if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#givesUp);
   }
 
   hasDetails(name: string): boolean {
-    return this.#feedOf(name)?.access.json === 'listed';
+    return this.#feedOf(name)?.includes(ROOTS.json) ?? false;
   }
 
   isReady(name: string): boolean {
@@ -168,9 +168,13 @@ export class ServiceCatalog {
   async load(signal: AbortSignal): Promise<void> {
     this.#loading ??= this.#reader.load(() => true).then(() => this.#publish(this.#reader.settle()));
     await this.#loading;
-    if (this.#isClosed) return;
-    for (const name of this.#requested)
-      if (!this.#feeds.has(name)) this.#feeds.set(name, new ServiceFeed(name, this.#parts));
+    if (this.#stop.signal.aborted) return;
+    for (const name of this.#requested) {
+      if (this.#feeds.has(name)) continue;
+      const feed = new CatalogFeed(name, LAYOUTS, this.#parts);
+      this.#feeds.set(name, feed);
+      void feed.follow();
+    }
     this.#requested.clear();
     while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next(signal);
   }
@@ -221,8 +225,7 @@ export class ServiceCatalog {
       this.#feeds.delete(name);
       this.#ready.delete(feed);
       this.#variants.delete(name);
-      const closing = feed.close().finally(() => this.#closing.delete(closing));
-      this.#closing.add(closing);
+      feed.close();
     }
     const { state } = this.#reader;
     for (const list of state.lists()) {
@@ -233,29 +236,24 @@ export class ServiceCatalog {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
     this.#stop.abort();
     clearTimeout(this.#variantsTimer);
     this.#pacer.close();
     this.#untagged.close();
     this.#tracker.close();
     await this.#loading;
-    // The reader saves the time of the last confirmation, which the feeds take with them.
-    await Promise.all([
-      this.#reader.close(),
-      ...[...this.#feeds.values()].map((feed) => feed.close()),
-      ...this.#closing,
-    ]);
+    for (const feed of this.#feeds.values()) feed.close();
+    await this.#reader.close();
   }
 
   get #isLoaded(): boolean {
     return this.#ready.size === this.#feeds.size;
   }
 
-  #feedOf(name: string): ServiceFeed | undefined {
+  #feedOf(name: string): CatalogFeed | undefined {
     const all = this.#feeds.get(ALL_SERVICES);
     // A user may be allowed to read one service although the whole prefix is denied.
-    const isComplete = all?.access.address === 'listed' && all.access.json === 'listed';
+    const isComplete = all?.includes(ROOTS.address) && all.includes(ROOTS.json);
     return this.#feeds.get(name) ?? (isComplete ? all : undefined);
   }
 
@@ -268,40 +266,39 @@ export class ServiceCatalog {
     return tracked !== undefined && this.#lost.has(tracked.record);
   }
 
-  #update(feed: ServiceFeed): void {
-    this.#parts.skipped.flush();
-    if (!feed.isAnswered) return;
+  #update(feed: CatalogFeed): void {
     this.#publish(this.#reader.settle());
-    const { address, json } = feed.access;
-    if (address === 'listed' && json === 'denied') this.#warnOfDenial(feed);
+    if (!feed.isDenied && !feed.includes(ROOTS.json)) this.#warnOfDenial(feed);
     const told = this.#ready.get(feed);
     if (told === undefined) void this.#verify(feed);
-    else if (told !== `${address} ${json}`) {
-      this.#ready.set(feed, `${address} ${json}`);
-      for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
+    else if (told !== describeAccess(feed)) {
+      this.#markReady(feed);
       this.#pacer.add([feed.name], true);
     }
   }
 
   /** A saved instance that is missing from the first list may have been removed, or may be dead by now. */
-  async #verify(feed: ServiceFeed): Promise<void> {
+  async #verify(feed: CatalogFeed): Promise<void> {
     if (this.#verifying.has(feed)) return;
     this.#verifying.add(feed);
     await this.#reader.verified(this.#reader.state.lists(feed.name));
     await this.#loadVariants(feed);
     this.#verifying.delete(feed);
-    this.#ready.set(feed, `${feed.access.address} ${feed.access.json}`);
-    for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
+    this.#markReady(feed);
     this.#activity.tell();
   }
 
+  #markReady(feed: CatalogFeed): void {
+    this.#ready.set(feed, describeAccess(feed));
+    for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
+  }
+
   /** The first render must not show a service as empty while its other spellings are unknown. */
-  async #loadVariants(feed: ServiceFeed): Promise<void> {
+  async #loadVariants(feed: CatalogFeed): Promise<void> {
     if (!this.#needsVariants(feed.name)) return;
-    const { tracker, onError } = this.#parts;
-    const source = {};
-    await readConfirmed({ signal: this.#stop.signal, tracker, source, onError }, () => this.#findVariants(feed.name));
-    tracker.forget(source);
+    const options = { ...this.#parts.mirrorOptions, signal: this.#stop.signal, source: feed };
+    await readConfirmed(options, () => this.#findVariants(feed.name));
+    this.#tracker.forget(feed);
   }
 
   #needsVariants(name: string): boolean {
@@ -310,7 +307,7 @@ export class ServiceCatalog {
 
   /** Returns whether there is a new one. */
   async #findVariants(name: string): Promise<boolean> {
-    const found = await findNameVariants(this.#parts.client, name, this.#stop.signal);
+    const found = await findNameVariants(this.#reader.client, name, this.#stop.signal);
     const known = this.#variants.get(name) ?? new Set();
     if (!this.#feeds.has(name) || found.every((other) => known.has(other))) return false;
     this.#variants.set(name, new Set([...known, ...found]));
@@ -319,7 +316,7 @@ export class ServiceCatalog {
 
   /** Called when a template has found no instances under a name. Searches until there are some. */
   watchVariants(): void {
-    if (this.#isClosed || this.#givesUp) return;
+    if (this.#stop.signal.aborted || this.#givesUp) return;
     this.#variantsTimer ??= setTimeout(() => void this.#searchVariants(), VARIANTS_INTERVAL_MS);
   }
 
@@ -335,7 +332,7 @@ export class ServiceCatalog {
   }
 
   #publish({ lists, changes }: Settled): void {
-    if (this.#isClosed) return;
+    if (this.#stop.signal.aborted) return;
     const names = new Set<string>();
     let isUrgent = changes.some(isRemoval);
     for (const list of lists) {
@@ -363,13 +360,15 @@ export class ServiceCatalog {
     return true;
   }
 
-  #warnOfDenial({ name }: ServiceFeed): void {
+  #warnOfDenial({ name }: CatalogFeed): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    const reason = `permission denied: the user needs read permission on ${formatDirectory('json', name)}`;
+    const reason = `permission denied: the user needs read permission on ${formatDirectory(ROOTS.json, name)}`;
     this.#log.warn({ reason }, 'templates see only healthy instances, without their tags, weights or attributes');
   }
 }
+
+const describeAccess = (feed: CatalogFeed): string => LAYOUTS.map(({ root }) => feed.includes(root)).join();
 
 const hasAddressRecord = ({ lastRecords }: TrackedInstance): boolean =>
   lastRecords.some(({ layout }) => layout === 'address');

@@ -1,5 +1,6 @@
 /** The services that one synchronous render can read. A service that is not loaded yet is empty, and the render is repeated. */
 
+import { formatDirectory, ROOTS } from '../../client/holds/catalog-feed.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';
@@ -9,10 +10,9 @@ import { consulStatusOf } from '../../model/services/consul-view.ts';
 import { formatEndpoint, type Instance, readWeightAttribute } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
-import { formatDirectory } from './service-feed.ts';
 
 /** What a render depends on when it uses a service. It ends with a slash, so no key in the tree equals it. */
-export const dependencyOf = (name: string): string => formatDirectory('address', name);
+export const dependencyOf = (name: string): string => formatDirectory(ROOTS.address, name);
 
 export class ServiceReader implements ServiceSource {
   /** The names that the render has asked for, and {@link ALL_SERVICES} for `services`. */

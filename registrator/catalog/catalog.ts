@@ -3,18 +3,18 @@
  * catalog is stale and stays as it was.
  */
 
-import { CatalogReader, GUARD_MS, type HoldOptions } from '../../client/holds/catalog-reader.ts';
-import { DENIED_RETRY_MS } from '../../client/denial.ts';
+import { CatalogFeed } from '../../client/holds/catalog-feed.ts';
+import { CatalogReader, type HoldOptions } from '../../client/holds/catalog-reader.ts';
 import type { HoldStatus } from '../../client/holds/report.ts';
-import { prefixRange } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
-import { type MirrorClient, mirror, type TailOptions } from '../../client/mirror/mirror.ts';
+import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
 import type { Settled } from '../../model/holds/catalog-state.ts';
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { addressHex } from '../dns/address-hex.ts';
@@ -51,15 +51,12 @@ export const findRequiredRoot = (roots: readonly CatalogRoot[]): string =>
 
 export class Catalog implements ServiceLookup {
   readonly #client: CatalogStore;
-  readonly #service: string | undefined;
-  readonly #onDenied: ((prefix: string) => void) | undefined;
-  /** The required roots that the store denies. */
-  readonly #denied = new Set<string>();
   readonly root: string;
   readonly #roots: readonly CatalogRoot[];
   readonly #log: Logger;
   readonly tracker: FreshnessTracker;
   readonly #reader: CatalogReader;
+  readonly #feed: CatalogFeed;
   readonly #stop = new AbortController();
   /** By the name as a {@link dnsLabel}. */
   readonly #byLabel = new SetIndex<InstanceList>();
@@ -67,9 +64,6 @@ export class Catalog implements ServiceLookup {
   readonly #spellings = new SetIndex<string>();
   /** By address as {@link addressHex}. */
   readonly #byAddress = new SetIndex<Listed>();
-  readonly #skipped = new SkippedKeys((skipped) => this.#log.warn(skipped, 'invalid service record skipped'));
-  /** By root, once it has been listed or denied. */
-  readonly #revisions = new Map<string, number>();
   #running: Promise<void> | undefined;
   #revision = 0;
   #isListed = false;
@@ -87,8 +81,6 @@ export class Catalog implements ServiceLookup {
     this.#client = client;
     this.#roots = typeof roots === 'string' ? [{ root: roots }] : roots;
     this.root = findRequiredRoot(this.#roots);
-    this.#service = only?.service;
-    this.#onDenied = only?.onDenied;
     this.#log = log;
     this.tracker = only?.tracker ?? trackFreshness('catalog', log);
     this.#reader = new CatalogReader(hold, {
@@ -96,8 +88,16 @@ export class Catalog implements ServiceLookup {
       tracker: this.tracker,
       log,
       mergesLayouts: true,
-      guardMs: Math.min(GUARD_MS, hold.maxMs ?? GUARD_MS),
       onChange: (settled) => this.#publish(settled),
+    });
+    const layouts = this.#roots.map(({ root, isImplicit = false }) => ({ root, isOptional: isImplicit }));
+    this.#feed = new CatalogFeed(only?.service ?? ALL_SERVICES, layouts, {
+      reader: this.#reader,
+      skipped: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
+      mirrorOptions: { tracker: this.tracker },
+      onUpdate: () => this.#update(),
+      reportsProgress: true,
+      onDenied: only?.onDenied,
     });
   }
 
@@ -111,15 +111,15 @@ export class Catalog implements ServiceLookup {
   }
 
   get isPartial(): boolean {
-    return this.#service !== undefined;
+    return this.#feed.name !== ALL_SERVICES;
   }
 
   get isDenied(): boolean {
-    return this.#denied.size > 0;
+    return this.#feed.isDenied;
   }
 
   get isEmpty(): boolean {
-    return this.#reader.state.lists(this.#service).length === 0;
+    return this.#reader.state.lists(this.#feed.name).length === 0;
   }
 
   get revision(): number {
@@ -225,7 +225,7 @@ export class Catalog implements ServiceLookup {
 
   async #run(): Promise<void> {
     const saved = await this.#reader.load(({ prefix }) => this.#roots.some(({ root }) => root === prefix));
-    await Promise.all([...this.#roots.map((root) => this.#follow(root)), saved && this.#serveSaved(saved)]);
+    await Promise.all([this.#feed.follow(this.#stop.signal), saved && this.#serveSaved(saved)]);
   }
 
   async #serveSaved(revision: number): Promise<void> {
@@ -238,39 +238,10 @@ export class Catalog implements ServiceLookup {
     this.#advance(revision);
   }
 
-  async #follow({ root, isImplicit }: CatalogRoot): Promise<void> {
-    const prefix = this.#service === undefined ? root : `${root}${this.#service}/`;
-    const range = prefixRange(prefix);
-    const onDenied = (): number => {
-      if (isImplicit) {
-        this.#reader.deleteAll(root);
-        this.#noteRevision(root, 0);
-      } else {
-        this.#denied.add(root);
-        this.#onDenied?.(prefix);
-      }
-      return DENIED_RETRY_MS;
-    };
-    const options: TailOptions = {
-      signal: this.#stop.signal,
-      tracker: this.tracker,
-      source: range,
-      ...((isImplicit || this.isPartial) && { onDenied }),
-    };
-    for await (const update of mirror(this.#client, range, options)) {
-      // Subscribers must learn that the service is known, even if it has not changed.
-      if (this.#denied.delete(root)) this.#isListed = false;
-      if (update.kind !== 'progress') this.#reader.apply(root, prefix, update, this.#skipped);
-      const known = update.kind === 'progress' ? (this.#revisions.get(root) ?? 0) : 0;
-      this.#noteRevision(root, Math.max(update.revision, known));
-    }
-    this.tracker.forget(range);
-  }
-
-  #noteRevision(root: string, revision: number): void {
-    this.#revisions.set(root, revision);
-    const newest = Math.max(...this.#revisions.values());
-    if (this.#revisions.size === this.#roots.length && newest > 0) this.#advance(newest);
+  #update(): void {
+    // Subscribers must learn when the service becomes known, even if it has not changed.
+    if (this.isDenied) this.#isListed = false;
+    else this.#advance(this.#feed.revision);
   }
 
   #advance(revision: number): void {
