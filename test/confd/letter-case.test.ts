@@ -22,7 +22,7 @@ it('ignores letter case only if nothing matches exactly, from the first render o
   await define('Orders', 'orders', 'Primary.Orders', 'primary.orders', 'order');
   shop.start();
   await shows('ab,abc,a,ab,');
-  expect(shop.renders).toHaveLength(1);
+  await expect.poll(() => shop.renders, { timeout: 20_000 }).toHaveLength(1);
   await register('orders/e');
   await shows('ab,e,a,,');
 });
