@@ -1,5 +1,6 @@
 /** Decides what each signal to the wrapper means for the wrapped command. */
 import { constants } from 'node:os';
+import { setImmediate } from 'node:timers/promises';
 import type { Signals } from '../../lib/host/stop-requests.ts';
 import { readProcess } from '../../lib/process/process-table.ts';
 import type { Program } from '../../lib/process/program.ts';
@@ -42,6 +43,7 @@ export class SignalRelay {
   readonly #options: RelayOptions;
   readonly #listeners = new Map<NodeJS.Signals, () => void>();
   #settled: Promise<void> = Promise.resolve();
+  #lastJobControl: NodeJS.Signals | undefined;
 
   constructor(options: RelayOptions) {
     this.#options = options;
@@ -60,9 +62,24 @@ export class SignalRelay {
 
   #receive(name: NodeJS.Signals): void {
     const { terminal } = this.#options;
-    if (terminal === undefined) this.#relay(name, false);
-    else
-      this.#settled = this.#settled.then(async () => this.#relay(name, await this.#hasReachedCommand(terminal, name)));
+    if (terminal === undefined) {
+      this.#relay(name, false);
+      return;
+    }
+    if (name === 'SIGCONT' || JOB_CONTROL_SIGNALS.includes(name)) this.#lastJobControl = name;
+    this.#settled = this.#settled.then(async () => {
+      if (name !== 'SIGCONT') this.#relay(name, await this.#hasReachedCommand(terminal, name));
+      else if (await this.#needsResuming(terminal)) this.#relay(name, false);
+    });
+  }
+
+  /** `fg` resumes the command itself. Repeating its SIGCONT would undo a Ctrl-Z that followed it. */
+  async #needsResuming(terminal: SharedTerminal): Promise<boolean> {
+    if (!terminal.findMembers().some(({ isStopped }) => isStopped)) return false;
+    // If a Ctrl-Z has stopped the command, its signal is pending here too, and arrives by the event loop's next poll.
+    await setImmediate();
+    await setImmediate();
+    return this.#lastJobControl === 'SIGCONT';
   }
 
   /** A command such as `timeout` moves to a group of its own, which the terminal does not signal. */

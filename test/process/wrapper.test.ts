@@ -151,13 +151,22 @@ describe('in a terminal', () => {
     const findCommand = () =>
       listProcesses().find(({ pid, parent }) => parent === wrapper && readArguments(pid)[0] === 'sleep');
     await eventually('the command', () => findCommand() !== undefined);
-    for (const _round of [1, 2]) {
+    const command = findCommand()!.pid;
+    const areStopped = () => [command, wrapper].map((pid) => readProcess(pid)?.isStopped);
+    // Ctrl-Z follows `fg` closely, so that it arrives while the wrapper is still handling SIGCONT.
+    for (let round = 0; round < 20; round++) {
       type('\x1a');
       await shows('Stopped');
-      await expect.poll(() => findCommand()?.isStopped).toBe(true);
+      await expect.poll(areStopped).toEqual([true, true]);
       type('fg\n');
-      await expect.poll(() => [findCommand()?.isStopped, findWrapper()?.isStopped]).toEqual([false, false]);
+      await expect.poll(areStopped, { interval: 1 + round }).toEqual([false, false]);
     }
+    type('\x1a');
+    await shows('Stopped');
+    process.kill(wrapper, 'SIGCONT');
+    await expect.poll(areStopped).toEqual([false, false]);
+    type('fg\n');
+    await expect.poll(() => readProcess(wrapper)?.foregroundGroup).toBe(wrapper);
     type('\x03');
     await shows('[130] ');
   });
