@@ -4,11 +4,8 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../core/errors.ts';
 import { rpcs } from '../core/rpc/table.ts';
-import { Backoff, sleep } from '../lib/host/wait.ts';
+import { Backoff, sleep, withTimeout } from '../lib/host/wait.ts';
 import { cancelled, type Endpoint } from './endpoint.ts';
-
-/** The limit of setTimeout. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** No login is attempted for this long after the server had too many. */
 const OVERLOAD_PAUSE_MS_MIN = 200;
@@ -64,10 +61,9 @@ export class Login {
         });
         return this.#underWay;
       }
-      const { ended, error } = await outcome(this.#underWay, deadline, signal);
-      if (!ended) throw signal?.aborted ? cancelled(signal) : slow(endpoint, started);
-      // A time limit or connection error of the other call does not concern this one.
-      if (error !== undefined && !(error instanceof RosterError && PASSING.has(error.status))) throw error;
+      const ended = this.#underWay.catch(ignorePassing).then(() => true);
+      if (!(await withTimeout(ended, Math.max(deadline - Date.now(), 0), signal)))
+        throw signal?.aborted ? cancelled(signal) : slow(endpoint, started);
     }
   }
 
@@ -131,26 +127,9 @@ const PASSING: ReadonlySet<number> = new Set([
   GrpcStatus.UNAVAILABLE,
 ]);
 
-/** The result of `login`; `ended` is false if `deadline` or `signal` comes first. */
-async function outcome(
-  login: Promise<void>,
-  deadline: number,
-  signal: AbortSignal | undefined,
-): Promise<{ ended: boolean; error?: unknown }> {
-  const over = new AbortController();
-  const limit = signal === undefined ? over.signal : AbortSignal.any([over.signal, signal]);
-  const ms = Math.min(Math.max(deadline - Date.now(), 0), TIMER_MS_MAX);
-  try {
-    return await Promise.race([
-      login.then(
-        () => ({ ended: true }),
-        (error: unknown) => ({ ended: true, error }),
-      ),
-      sleep(ms, limit).then(() => ({ ended: false })),
-    ]);
-  } finally {
-    over.abort();
-  }
+/** A time limit or connection error of the call that logs in does not concern the calls that wait for it. */
+function ignorePassing(error: unknown): void {
+  if (!(error instanceof RosterError && PASSING.has(error.status))) throw error;
 }
 
 function slow(endpoint: Endpoint, started: number, cause?: RosterError): RosterError {

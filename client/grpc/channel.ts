@@ -4,7 +4,7 @@
  */
 
 import { GrpcStatus } from '../../core/errors.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { onAbort, withTimeout } from '../../lib/host/wait.ts';
 import { Call, type CallEvents } from './call.ts';
 import { type Connection, type Keepalive, openConnection } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';
@@ -86,17 +86,7 @@ export class Channel {
         this.#attempt = undefined;
       });
     }
-    const attempt = this.#attempt;
-    return new Promise((resolve) => {
-      const settle = (connected: boolean): void => {
-        clearTimeout(timer);
-        forget();
-        resolve(connected);
-      };
-      const timer = setTimeout(() => settle(false), Math.max(deadline - Date.now(), 0));
-      const forget = onAbort(signal, () => settle(false));
-      void attempt.then(settle);
-    });
+    return (await withTimeout(this.#attempt, Math.max(deadline - Date.now(), 0), signal)) ?? false;
   }
 
   /** Begins a call. Throws a GrpcError if there is no connection. */

@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
-import { aborted, Backoff, onAbort, sleep, within } from '../../lib/host/wait.ts';
+import { aborted, Backoff, onAbort, sleep, within, withTimeout } from '../../lib/host/wait.ts';
 import type { CallOptions, EtcdClient, WatchOptions } from '../api.ts';
 import { isDenial } from '../denial.ts';
 import { keyBytes } from '../key.ts';
@@ -155,9 +155,8 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
 
   async #removeKeys(): Promise<void> {
     if (this.#isPresent && !this.#client.closed?.aborted && this.prepareEnd()) {
-      await within(this.#stop.signal, (until) =>
-        Promise.race([this.written().catch(() => {}), sleep(CLOSE_TIMEOUT_MS, until)]),
-      );
+      const written = this.written().catch(() => {});
+      await withTimeout(written, CLOSE_TIMEOUT_MS, this.#stop.signal);
     }
     await this.#stopLoop();
     await this.beforeRemoval({ timeoutMs: CLOSE_TIMEOUT_MS });

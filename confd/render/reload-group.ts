@@ -4,7 +4,7 @@
  * each other.
  */
 
-import { Backoff } from '../../lib/host/wait.ts';
+import { Backoff, withTimeout } from '../../lib/host/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
 import type { PacingSettings } from './pacing.ts';
@@ -223,14 +223,7 @@ export class ReloadGroup {
     for (const member of rendered) this.#start(member);
     const all = Promise.all(this.#applying.values());
     if (patienceMs === Number.POSITIVE_INFINITY) await all;
-    else if (this.#applying.size > 0) {
-      let timer: NodeJS.Timeout | undefined;
-      const timeout = new Promise((resolve) => {
-        timer = setTimeout(resolve, patienceMs);
-      });
-      await Promise.race([all, timeout]);
-      clearTimeout(timer);
-    }
+    else if (this.#applying.size > 0) await withTimeout(all, patienceMs);
     this.#collecting = false;
     await this.#reloader.reload();
     for (const member of this.#members)

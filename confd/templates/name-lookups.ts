@@ -4,6 +4,7 @@
  */
 import { lookup, Resolver } from 'node:dns/promises';
 import type { NameLookups, ServiceRecord } from '../../lib/go-template/function.ts';
+import { withTimeout } from '../../lib/host/wait.ts';
 
 /** Time limit for one lookup. */
 export const LOOKUP_TIMEOUT_MS = 5_000;
@@ -31,15 +32,7 @@ export function systemResolver(): NameResolver {
 }
 
 async function answerOf<T>(asked: Promise<readonly T[]>): Promise<readonly T[]> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<readonly T[]>((resolve) => {
-    timer = setTimeout(() => resolve([]), LOOKUP_TIMEOUT_MS);
-  });
-  try {
-    return await Promise.race([asked.catch(() => []), late]);
-  } finally {
-    clearTimeout(timer);
-  }
+  return (await withTimeout(asked, LOOKUP_TIMEOUT_MS).catch(() => undefined)) ?? [];
 }
 
 interface Entry {

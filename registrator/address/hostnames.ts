@@ -1,7 +1,8 @@
 /** Keeps the addresses of registered host names current. Services with the same host name share its lookups. */
 import type { Logger } from '../../lib/host/log.ts';
+import { withTimeout } from '../../lib/host/wait.ts';
 import type { Service } from '../service.ts';
-import { chooseAddress, type Lookup, lookupAll, waitForLookup, withResolved } from './resolve-hostname.ts';
+import { chooseAddress, type Lookup, LOOKUP_WAIT_MS, lookupAll, withResolved } from './resolve-hostname.ts';
 
 export const REFRESH_MS = 30_000;
 export const RETRY_MS = 5_000;
@@ -38,7 +39,7 @@ export class Hostnames {
     const resolution = this.#names.get(name) ?? { sinceMs: Date.now(), users: 0 };
     this.#names.set(name, resolution);
     if (++resolution.users > 1) return;
-    resolution.pending = waitForLookup(this.#refresh(name, resolution)).then(() => {
+    resolution.pending = withTimeout(this.#refresh(name, resolution), LOOKUP_WAIT_MS).then(() => {
       resolution.pending = undefined;
       if (this.#names.get(name) === resolution) this.#parts.onChange(name);
     });

@@ -1,7 +1,7 @@
 /** Resolves the host names that services are registered with, for the outputs that need an IP address. */
 import { lookup } from 'node:dns/promises';
 import { isIPv4 } from 'node:net';
-import { sleep } from '../../lib/host/wait.ts';
+import { withTimeout } from '../../lib/host/wait.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import type { Service } from '../service.ts';
 import { isLinkLocal, isLoopback, isWildcard } from './host.ts';
@@ -37,12 +37,7 @@ export function chooseAddress(
 }
 
 export async function resolveHostname(name: string, ownAddress: string | undefined): Promise<string | undefined> {
-  return chooseAddress((await waitForLookup(lookupAll(name))) ?? [], ownAddress);
-}
-
-export function waitForLookup<T>(pending: Promise<T>): Promise<T | undefined> {
-  const done = new AbortController();
-  return Promise.race([pending, sleep(LOOKUP_WAIT_MS, done.signal).then(() => undefined)]).finally(() => done.abort());
+  return chooseAddress((await withTimeout(lookupAll(name), LOOKUP_WAIT_MS)) ?? [], ownAddress);
 }
 
 /** Without an address, the service is only for clients that resolve its name themselves. */

@@ -1,5 +1,6 @@
 /** The contract between the agent and what writes its services: a reconciler, or a replica that runs one while it leads. */
 import type { MarkerClient } from '../../client/holds/marker-writer.ts';
+import { withTimeout } from '../../lib/host/wait.ts';
 import type { Registry } from './registry.ts';
 
 /** `keep` leaves the instances until their leases expire. `restart` also leaves their hold markers. */
@@ -42,13 +43,10 @@ export interface WriteTarget {
 }
 
 /** Like `written`, but resolves with false after `timeoutMs`, or if `service` (default: any) is denied. */
-export function flush(writer: Writer, timeoutMs: number, service?: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, timeoutMs, false);
-    void writer.written().then(() => {
-      clearTimeout(timer);
-      const { denials } = writer.status;
-      resolve(service === undefined ? denials.size === 0 : !denials.has(service));
-    });
+export async function flush(writer: Writer, timeoutMs: number, service?: string): Promise<boolean> {
+  const isAccepted = writer.written().then(() => {
+    const { denials } = writer.status;
+    return service === undefined ? denials.size === 0 : !denials.has(service);
   });
+  return (await withTimeout(isAccepted, timeoutMs)) ?? false;
 }

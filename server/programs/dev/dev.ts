@@ -11,6 +11,7 @@ import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
+import { aborted } from '../../../lib/host/wait.ts';
 import { DEMO_MEMBER } from '../../../model/demo.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { NAME_KEY } from '../../../model/store-name.ts';
@@ -108,7 +109,7 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
     closers.push(() => sample.close());
     registered.push(sample.ready);
   }
-  await Promise.race([Promise.all(registered), stopped(signal)]);
+  await Promise.race([Promise.all(registered), aborted(signal)]);
 
   let rendered = () => {};
   const firstServices = new Promise<void>((resolve) => {
@@ -148,7 +149,7 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   });
 
   // Suggests commands only once the first services are in the rendered file.
-  await Promise.race([firstServices, stopped(signal)]);
+  await Promise.race([firstServices, aborted(signal)]);
   if (signal.aborted) return;
   const { upstreams } = workspace;
   say(`\n${formatSteps({ url, consulPort: apiPort, upstreams, services: demo.list(), grpcClient: grpc?.script })}\n`);
@@ -156,16 +157,9 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   say(`Open the console at ${url}/console/\n`);
   closers.push(toggleByKeys(demo, tell));
 
-  const failure = await Promise.race([stopped(signal), server.ended, ...rendering]);
+  const failure = await Promise.race([aborted(signal), server.ended, ...rendering]);
   if (failure instanceof Error) throw failure;
   say('\nStopping the demo.');
-}
-
-function stopped(signal: AbortSignal): Promise<undefined> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve(undefined);
-    else signal.addEventListener('abort', () => resolve(undefined), { once: true });
-  });
 }
 
 function introduce(say: Say, url: string, workspace: Workspace): void {
