@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, isTransient, otherError } from '../../core/errors.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import type { TailOptions } from '../mirror/mirror.ts';
@@ -46,7 +47,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   #unreadable: Error | undefined;
   /** Ends the wait for the first value. */
   #first: { resolve(): void; reject(error: Error): void } | undefined;
-  readonly #waiting = new Set<() => void>();
+  readonly #changes = new Notifier();
 
   constructor(prefixes: readonly string[], closed: AbortSignal, options: LiveOptions) {
     super();
@@ -109,9 +110,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, void> {
     let seen: T | undefined;
     for (let isFirst = true; !this.#stop.signal.aborted; isFirst = false) {
-      while (!isFirst && this.value === seen && !this.#stop.signal.aborted) {
-        await new Promise<void>((resolve) => this.#waiting.add(resolve));
-      }
+      while (!isFirst && this.value === seen && !this.#stop.signal.aborted) await this.#changes.next();
       if (this.#stop.signal.aborted) return;
       seen = this.value;
       yield seen;
@@ -125,7 +124,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.tracker.close();
     for (const forget of this.#forget) forget();
     this.#first?.reject(otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded'));
-    this.#wake();
+    this.#changes.notify();
   }
 
   [Symbol.dispose](): void {
@@ -244,7 +243,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.#first?.resolve();
     this.#first = undefined;
     if (isSame) return;
-    this.#wake();
+    this.#changes.notify();
     // Later, so that an exception in a listener is not taken for a problem of the store.
     if (before !== undefined) process.nextTick(() => (this as EventEmitter).emit('change', known.value));
   }
@@ -255,10 +254,5 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       const isHeard = (this as EventEmitter).emit('problem', error);
       if (!isHeard && !isTransient(error)) process.emitWarning(error.message, 'RosterWarning');
     });
-  }
-
-  #wake(): void {
-    for (const resume of this.#waiting) resume();
-    this.#waiting.clear();
   }
 }

@@ -21,10 +21,9 @@ import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
 import { isReport } from '../../model/prefixes.ts';
-import { Activity } from './activity.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
@@ -96,7 +95,7 @@ export class Mirror implements KeySource {
   readonly watching: boolean;
   readonly #manyKeys: number;
   readonly #listeners = new Set<ChangeListener>();
-  readonly #activity = new Activity();
+  readonly #activity = new Notifier();
   readonly #stopped = new AbortController();
   readonly #work = new Set<Promise<void>>();
   /** In key order. */
@@ -207,7 +206,7 @@ export class Mirror implements KeySource {
       if (revision !== undefined) return use(this.tree, revision);
       const ranges = this.#rangesOf(scopes);
       if (!ranges.every(isLoaded)) {
-        await this.#activity.next(signal);
+        await this.#activity.next({ signal });
         continue;
       }
       const newest = Math.max(...ranges.map((range) => range.lastWrite));
@@ -224,7 +223,7 @@ export class Mirror implements KeySource {
       const behind = this.#ranges.filter((range) => range.frontier < revision);
       if (behind.length === 0) return;
       // Most often, the events are on their way.
-      if (this.watching) await Promise.race([this.#activity.next(signal), sleep(FENCE_PAUSE_MS, signal)]);
+      if (this.watching) await this.#activity.next({ signal, timeoutMs: FENCE_PAUSE_MS });
       if (this.watching && !behind.every(isLoaded)) continue;
       if (this.watching && fences++ < FENCES_MAX) await this.#fence(behind, signal);
       else await this.#list(behind, signal);
@@ -300,7 +299,7 @@ export class Mirror implements KeySource {
         // A list made in the meantime may be newer.
         if (update.cause !== 'reset' && range.frontier > update.revision) continue;
         this.#publish([...this.#replace(range, update, update.cause), ...this.#held.settle()], update.revision);
-        this.#activity.tell();
+        this.#activity.notify();
       }
     }
   }
@@ -338,7 +337,7 @@ export class Mirror implements KeySource {
 
   #advance(range: MirrorRange, revision: number): void {
     range.frontier = Math.max(range.frontier, revision);
-    this.#activity.tell();
+    this.#activity.notify();
   }
 
   /** Returns the key as text, or undefined if it does not belong in the tree. */
@@ -397,7 +396,7 @@ export class Mirror implements KeySource {
       return found;
     });
     this.#publish([...changes, ...this.#held.settle()], revision);
-    this.#activity.tell();
+    this.#activity.notify();
   }
 
   async #listRange(
@@ -465,7 +464,7 @@ export class Mirror implements KeySource {
       const unchanged = answer.kvs.length === 0 && answer.count === count;
       if (unchanged && range.frontier === frontier) this.#advance(range, revision);
       else if (!unchanged && range.frontier < revision) {
-        await Promise.race([this.#activity.next(signal), sleep(FENCE_PAUSE_MS, signal)]);
+        await this.#activity.next({ signal, timeoutMs: FENCE_PAUSE_MS });
       }
     }
   }

@@ -9,13 +9,13 @@ import { SkippedKeys } from '../../client/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance, TrackedInstance } from '../../model/holds/tracked-instance.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
-import { Activity } from '../keys/activity.ts';
 import { ChangePacer } from './change-pacer.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
@@ -48,7 +48,7 @@ export class ServiceCatalog {
   readonly #parts: FeedParts;
   readonly #pacer: ChangePacer;
   readonly #untagged: UntaggedWarning;
-  readonly #activity = new Activity();
+  readonly #activity = new Notifier();
   readonly #requested = new Set<string>();
   readonly #feeds = new Map<string, CatalogFeed>();
   /** The feeds that templates can use, with the access that they were last told about. */
@@ -81,7 +81,7 @@ export class ServiceCatalog {
     this.#untagged = new UntaggedWarning((name) => this.recordsOf(name), log);
     const onError = (error: RosterError): void => {
       if (this.#givesUp && !this.#isLoaded) this.#failure = error;
-      this.#activity.tell();
+      this.#activity.notify();
     };
     this.#parts = {
       mirrorOptions: { tracker, onError, isGrouped: true },
@@ -176,7 +176,7 @@ export class ServiceCatalog {
       void feed.follow();
     }
     this.#requested.clear();
-    while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next(signal);
+    while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next({ signal });
   }
 
   /** The registered instances in any state, followed by the held ones that fill the list of this filter. */
@@ -285,7 +285,7 @@ export class ServiceCatalog {
     await this.#loadVariants(feed);
     this.#verifying.delete(feed);
     this.#markReady(feed);
-    this.#activity.tell();
+    this.#activity.notify();
   }
 
   #markReady(feed: CatalogFeed): void {

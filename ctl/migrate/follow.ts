@@ -12,6 +12,7 @@ import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import { MIGRATION_PREFIX } from '../../model/prefixes.ts';
 import { CommandError } from '../context.ts';
 import { Batches, OP_BYTES, type Sized } from '../state/batches.ts';
@@ -136,8 +137,8 @@ class Inbox {
   #ended = false;
   #failure: { error: unknown } | undefined;
   #bytes = 0;
-  #wake = () => {};
-  #goOn = () => {};
+  readonly #arrived = new Notifier();
+  readonly #taken = new Notifier();
 
   /** `isEndless`: also wait out a source that rejects the requests. */
   constructor({ from, tracker }: Migration, after: number, isEndless: boolean, signal: AbortSignal) {
@@ -154,21 +155,16 @@ class Inbox {
 
   /** Returns everything received, at least one item; nothing at the end of the watch. */
   async take(): Promise<WatchItem[]> {
-    while (this.#items.length === 0 && !this.#ended) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-    }
+    await this.#arrived.until(() => this.#items.length > 0 || this.#ended);
     if (this.#items.length === 0 && this.#failure !== undefined) throw this.#failure.error;
     this.#bytes = 0;
-    this.#goOn();
+    this.#taken.notify();
     return this.#items.splice(0);
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
     clearInterval(this.#timer);
-    this.#goOn();
     await this.#pump;
   }
 
@@ -178,18 +174,15 @@ class Inbox {
         if (item.kind === 'events' && item.revision <= after) continue;
         this.#items.push(item);
         if (item.kind === 'events') this.#bytes += item.events.reduce((sum, { kv }) => sum + kv!.value.length, 0);
-        this.#wake();
+        this.#arrived.notify();
         const isFull = this.#items.length >= WAITING_ITEMS_MAX || this.#bytes >= WAITING_BYTES_MAX;
-        if (!isFull || this.#stop.signal.aborted) continue;
-        await new Promise<void>((resolve) => {
-          this.#goOn = resolve;
-        });
+        if (isFull) await this.#taken.next({ signal: this.#stop.signal });
       }
     } catch (error) {
       this.#failure = { error };
     }
     this.#ended = true;
-    this.#wake();
+    this.#arrived.notify();
   }
 }
 

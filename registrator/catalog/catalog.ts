@@ -12,7 +12,7 @@ import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/skipped-keys.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { onAbort, sleep } from '../../lib/host/wait.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import type { Settled } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
@@ -30,8 +30,6 @@ export type CatalogListener = (settled: Settled, revision: number) => void;
 export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgress'>>;
 export type CatalogRoot = Pick<Layout, 'root' | 'isImplicit'>;
 
-/** Longest wait in {@link Catalog.listed} before it looks again, in milliseconds. */
-const LISTED_CHECK_MS = 60_000;
 /** The saved catalog can be old, so the store gets this long to answer first. */
 const SAVED_DELAY_MS = 500;
 
@@ -69,7 +67,7 @@ export class Catalog implements ServiceLookup {
   #isListed = false;
   readonly #listeners: CatalogListener[] = [];
   readonly #subscribers = new SetIndex<() => void>();
-  readonly #waiting = new Set<() => void>();
+  readonly #progress = new Notifier();
 
   /** The roots belong to `address` or `json` layouts, whose instances are merged. */
   constructor(
@@ -145,23 +143,14 @@ export class Catalog implements ServiceLookup {
     this.#running ??= this.#run();
   }
 
-  /** Resolves when {@link revision} is above the given one, after `timeoutMs`, or when `signal` fires. */
-  async after(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    if (this.#revision > revision) return;
-    const limit = new AbortController();
-    const end = (): void => {
-      if (this.#revision > revision || this.#stop.signal.aborted) limit.abort();
-    };
-    this.#waiting.add(end);
-    const forget = onAbort(signal, () => limit.abort());
-    await sleep(timeoutMs, limit.signal);
-    this.#waiting.delete(end);
-    forget();
+  /** Resolves when {@link revision} is above the given one, after `timeoutMs`, on close, or when `signal` fires. */
+  after(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    return this.#progress.until(() => this.#revision > revision || this.#stop.signal.aborted, { signal, timeoutMs });
   }
 
   /** Resolves after the first list, or when the copy is closed. */
-  async listed(): Promise<void> {
-    while (this.#revision === 0 && !this.#stop.signal.aborted) await this.after(0, LISTED_CHECK_MS, this.#stop.signal);
+  listed(): Promise<void> {
+    return this.#progress.until(() => this.#revision > 0, { signal: this.#stop.signal });
   }
 
   /** Like {@link after}, for a revision that a client knows from another agent: it may have changed no service. */
@@ -184,7 +173,7 @@ export class Catalog implements ServiceLookup {
   async close(): Promise<void> {
     this.#stop.abort();
     if (!this.isPartial) this.tracker.close();
-    for (const end of this.#waiting) end();
+    this.#progress.notify();
     await Promise.all([this.#reader.close(), this.#running]);
   }
 
@@ -229,7 +218,7 @@ export class Catalog implements ServiceLookup {
   }
 
   async #serveSaved(revision: number): Promise<void> {
-    await this.after(0, SAVED_DELAY_MS, this.#stop.signal);
+    await this.after(0, SAVED_DELAY_MS);
     if (this.#revision > 0 || this.isDenied || this.#stop.signal.aborted) return;
     this.#log.warn(
       { confirmedAt: this.tracker.freshness.confirmedAt },
@@ -248,7 +237,7 @@ export class Catalog implements ServiceLookup {
     this.#revision = revision;
     this.#publish(this.#reader.settle());
     this.#isListed = true;
-    for (const end of this.#waiting) end();
+    this.#progress.notify();
   }
 
   #publish(settled: Settled): void {

@@ -4,7 +4,7 @@ import { DENIED_RETRY_MS } from '../../client/denial.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
 import type { LocalNode } from '../local-node.ts';
@@ -50,7 +50,7 @@ export class NodeDirectory {
   /** The services that hold an instance for any filter. */
   readonly #holding = new Set<string>();
   readonly #listeners: ((change: DirectoryChange) => void)[] = [];
-  readonly #waiting = new Set<() => void>();
+  readonly #progress = new Notifier();
   readonly #stop = new AbortController();
   #running: Promise<void> | undefined;
   #recordsRevision = 0;
@@ -90,7 +90,6 @@ export class NodeDirectory {
   /** The catalog must be closed as well. */
   async close(): Promise<void> {
     this.#stop.abort();
-    for (const check of this.#waiting) check();
     await this.#running;
   }
 
@@ -231,18 +230,11 @@ export class NodeDirectory {
 
   #noteProgress(): void {
     this.#isReady = this.#catalog.revision > 0;
-    for (const check of this.#waiting) check();
+    this.#progress.notify();
   }
 
-  async #until(isDone: () => boolean, timeoutMs: number): Promise<void> {
-    const done = new AbortController();
-    const check = (): void => {
-      if (isDone() || this.#stop.signal.aborted) done.abort();
-    };
-    check();
-    this.#waiting.add(check);
-    await sleep(timeoutMs, done.signal);
-    this.#waiting.delete(check);
+  #until(isDone: () => boolean, timeoutMs: number): Promise<void> {
+    return this.#progress.until(isDone, { signal: this.#stop.signal, timeoutMs });
   }
 }
 

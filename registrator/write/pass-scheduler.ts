@@ -1,5 +1,6 @@
 /** Decides when the reconciler runs its next pass, and tracks the callers that wait for one. */
 import { RosterError } from '../../core/errors.ts';
+import { Notifier } from '../../lib/host/notifier.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 
 export interface PassTiming {
@@ -16,22 +17,21 @@ export class PassScheduler {
   readonly #timing: PassTiming;
   readonly #signal: AbortSignal;
   readonly #waiting: (() => void)[] = [];
+  readonly #triggers = new Notifier();
   /** How many callers were already waiting when the current pass began. */
   #covered = 0;
   #onTrigger: (() => void) | undefined;
   #isDirty = true;
-  #wake: (() => void) | undefined;
 
   constructor(timing: PassTiming, signal: AbortSignal) {
     this.#timing = timing;
     this.#signal = signal;
-    onAbort(signal, () => this.#wake?.());
   }
 
   trigger(): void {
     this.#isDirty = true;
     this.#onTrigger?.();
-    this.#wake?.();
+    this.#triggers.notify();
   }
 
   /** Resolves when a pass that begins after this call has succeeded. */
@@ -73,14 +73,6 @@ export class PassScheduler {
   }
 
   #waitUntil(isDue: () => boolean, timeoutMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, timeoutMs);
-      this.#wake = () => {
-        if (!isDue() && !this.#signal.aborted) return;
-        clearTimeout(timer);
-        resolve();
-      };
-      this.#wake();
-    });
+    return this.#triggers.until(isDue, { signal: this.#signal, timeoutMs });
   }
 }

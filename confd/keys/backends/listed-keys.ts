@@ -6,8 +6,8 @@
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../../client/mirror/mirror.ts';
 import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { Notifier } from '../../../lib/host/notifier.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
-import { Activity } from '../activity.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
 import { inScope } from '../scope.ts';
@@ -20,7 +20,7 @@ export class ListedKeys implements KeySource {
   readonly #backend: Backend;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
-  readonly #activity = new Activity();
+  readonly #activity = new Notifier();
   readonly #stopped = new AbortController();
   #scopes: readonly string[] = [];
   /** Scopes covered by the last read; undefined before the first one. */
@@ -95,13 +95,13 @@ export class ListedKeys implements KeySource {
       signal.throwIfAborted();
       const revision = this.revisionOf(scopes);
       if (revision !== undefined) return use(this.tree, revision);
-      await this.#activity.next(signal);
+      await this.#activity.next({ signal });
     }
   }
 
   async close(): Promise<void> {
     this.#stopped.abort();
-    this.#activity.tell();
+    this.#activity.notify();
     // Closed first, to end a pending read.
     await this.#backend.close();
     await this.#following;
@@ -115,7 +115,7 @@ export class ListedKeys implements KeySource {
   #changed(): void {
     this.#due = true;
     this.#following ??= this.#follow();
-    this.#activity.tell();
+    this.#activity.notify();
   }
 
   async #follow(): Promise<void> {
@@ -124,7 +124,7 @@ export class ListedKeys implements KeySource {
     const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
     while (!signal.aborted) {
       if (!this.#due) {
-        await this.#activity.next(signal);
+        await this.#activity.next({ signal });
         continue;
       }
       this.#due = false;
@@ -156,7 +156,7 @@ export class ListedKeys implements KeySource {
     }
     this.#read = scopes;
     this.#publish(changes);
-    this.#activity.tell();
+    this.#activity.notify();
   }
 
   #publish(changes: readonly Change[]): void {
