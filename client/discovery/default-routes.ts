@@ -1,5 +1,5 @@
 /** Reads over which interfaces this host reaches other networks. */
-import { readFileSync } from 'node:fs';
+import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 
 export interface DefaultRoute {
   readonly interface: string;
@@ -12,18 +12,10 @@ const UP = 0x1;
 const REJECT = 0x200;
 
 /** Returns the default routes, the preferred one first and IPv4 before IPv6; none where Linux's files are missing. */
-export function defaultRoutes(read: (path: string) => string = readProc): DefaultRoute[] {
+export function defaultRoutes(read: (path: string) => string = readFileOrEmpty): DefaultRoute[] {
   return [...parseIPv4(read('/proc/net/route')), ...parseIPv6(read('/proc/net/ipv6_route'))].sort(
     (a, b) => a.family - b.family || a.metric - b.metric,
   );
-}
-
-function readProc(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
 }
 
 const rows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(/\s+/));

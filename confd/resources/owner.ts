@@ -1,14 +1,8 @@
 /** Looks up the numbers of users and groups in /etc/passwd and /etc/group. */
-import { readFileSync } from 'node:fs';
+import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 
 function lookup(file: string, name: string): number | undefined {
-  let text: string;
-  try {
-    text = readFileSync(file, 'utf8');
-  } catch {
-    return undefined;
-  }
-  for (const line of text.split('\n')) {
+  for (const line of readFileOrEmpty(file).split('\n')) {
     const [entry, , id] = line.split(':');
     if (entry === name && id !== undefined && /^\d+$/.test(id)) return Number(id);
   }

@@ -6,6 +6,7 @@
 import { constants as fsConstants } from 'node:fs';
 import { link, open, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { unlessMissing } from '../../lib/host/file-calls.ts';
 import { codeOf, exists, removeTarget, stageFile, swapTarget, type TargetState } from './target.ts';
 
 /** Target of the symbolic link that means "there was no file". */
@@ -85,9 +86,7 @@ export async function keepBackup(dest: string, current: TargetState, count: numb
   if (current.content === undefined || count === 0) return;
   const path = (number: number) => (number === 1 ? `${dest}.bak` : `${dest}.bak.${number}`);
   for (let number = count - 1; number >= 1; number--) {
-    await rename(path(number), path(number + 1)).catch((error: unknown) => {
-      if (codeOf(error) !== 'ENOENT') throw error;
-    });
+    await rename(path(number), path(number + 1)).catch(unlessMissing);
   }
   await rename(await stageCopy(dest, current, current.content), path(1));
 }

@@ -1,13 +1,9 @@
 /** The identity and the clock of the host's current boot. */
-import { readFileSync } from 'node:fs';
+import { readFileOrEmpty } from './read-file.ts';
 
 /** Returns a string that changes with every boot; empty if the system has none. */
 export function readBootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
-  } catch {
-    return '';
-  }
+  return readFileOrEmpty('/proc/sys/kernel/random/boot_id').trim();
 }
 
 /** Unlike `performance.now()`, this clock is shared by all processes. Unlike `Date.now()`, it never jumps. */

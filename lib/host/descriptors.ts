@@ -1,6 +1,6 @@
 /** Keeps incoming connections from using up the file descriptors of this process. */
-import { readFileSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
+import { readFileOrEmpty } from './read-file.ts';
 
 /** The rest is for health checks, files and connections to the cluster. */
 const CONNECTIONS_SHARE = 0.75;
@@ -9,12 +9,8 @@ let openConnections = 0;
 
 /** Returns 0 on systems other than Linux. */
 export function descriptorLimit(): number {
-  try {
-    const soft = /^Max open files\s+(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-    return soft === undefined || !/^\d+$/.test(soft) ? 0 : Number(soft);
-  } catch {
-    return 0;
-  }
+  const soft = /^Max open files\s+(\S+)/m.exec(readFileOrEmpty('/proc/self/limits'))?.[1];
+  return soft === undefined || !/^\d+$/.test(soft) ? 0 : Number(soft);
 }
 
 /** The limit on the connections of all servers that {@link shareConnectionBudget}. */

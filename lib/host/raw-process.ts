@@ -2,7 +2,7 @@
  * The bytes of the command line and of the environment. Node.js decodes both as UTF-8 before the program starts, with
  * U+FFFD in place of every other byte. Linux keeps the originals.
  */
-import { readFileSync } from 'node:fs';
+import { readFileOrEmpty } from './read-file.ts';
 
 /** What Node.js puts in place of bytes that are not UTF-8. A user can also have typed it. */
 export const REPLACEMENT = '\ufffd';
@@ -24,14 +24,8 @@ export function variableBytes(name: string, value: string): Buffer | undefined {
 }
 
 function wordsOf(path: string): Buffer[] {
-  let text: string;
-  try {
-    text = readFileSync(path, 'latin1');
-  } catch {
-    return [];
-  }
   // Each word ends with a zero byte.
-  return text
+  return readFileOrEmpty(path, 'latin1')
     .split('\0')
     .slice(0, -1)
     .map((word) => Buffer.from(word, 'latin1'));

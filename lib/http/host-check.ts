@@ -2,10 +2,10 @@
  * Protects unauthenticated HTTP ports from cross-site requests. A web page can reach the ports of its visitor's host
  * directly, which the Origin header reveals, or through DNS rebinding, which the Host header reveals.
  */
-import { readFileSync } from 'node:fs';
 import type { RequestListener } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
+import { readFileOrEmpty } from '../host/read-file.ts';
 
 /** Names under these domains never belong to a public site. */
 const PRIVATE_DOMAINS = /\.(?:localhost|local|internal|home\.arpa)$/;
@@ -46,10 +46,6 @@ function listOwnNames(): string[] {
 }
 
 function readSearchDomains(): string[] {
-  try {
-    const lines = readFileSync('/etc/resolv.conf', 'utf8').matchAll(/^(?:search|domain)[ \t]+(.+)$/gm);
-    return [...lines].flatMap(([, domains]) => domains!.trim().split(/\s+/));
-  } catch {
-    return [];
-  }
+  const lines = readFileOrEmpty('/etc/resolv.conf').matchAll(/^(?:search|domain)[ \t]+(.+)$/gm);
+  return [...lines].flatMap(([, domains]) => domains!.trim().split(/\s+/));
 }

@@ -1,6 +1,7 @@
 /** Reads Linux's process table from /proc. On other systems, the table is empty. */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
+import { readFileOrEmpty } from '../host/read-file.ts';
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -28,11 +29,7 @@ function hasProcessTable(): boolean {
 
 /** Returns '' if the process is gone or the file is unreadable. */
 export function readProcFile(pid: number, name: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  } catch {
-    return '';
-  }
+  return readFileOrEmpty(`/proc/${pid}/${name}`);
 }
 
 export function readProcess(pid: number): ProcessInfo | undefined {

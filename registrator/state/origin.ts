@@ -1,7 +1,7 @@
 /** Records which machine a state directory belongs to, so that a cloned disk does not pass on the node's identity. */
 import { createHmac } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 import { replaceFileSync } from '../../lib/host/replace-file.ts';
 import { isString, objectOf } from '../../model/json.ts';
 
@@ -20,25 +20,18 @@ const hash = (machineId: string): string => createHmac('sha256', machineId).upda
  * every boot. With only another machine ID, the answer is `unsure`, because a clone may get its name later.
  */
 export function compareOrigin(stateDir: string, { host, machineId }: Machine): 'own' | 'unsure' | 'copied' {
-  const origin = objectOf(readOrigin(stateDir));
+  const origin = objectOf(readFileOrEmpty(join(stateDir, FILE)));
   if (machineId === undefined || !isString(origin.machine) || origin.machine === hash(machineId)) return 'own';
   return origin.host === host ? 'unsure' : 'copied';
 }
 
 export function saveOrigin(stateDir: string, { host, machineId }: Machine): void {
   if (machineId === undefined) return;
+  const path = join(stateDir, FILE);
   const text = JSON.stringify({ host, machine: hash(machineId) });
   try {
-    if (text !== readOrigin(stateDir)) replaceFileSync(join(stateDir, FILE), text);
+    if (text !== readFileOrEmpty(path)) replaceFileSync(path, text);
   } catch {
     // The agent must start on a full or read-only disk. `rosterctl failing` still reports clones.
-  }
-}
-
-function readOrigin(stateDir: string): string {
-  try {
-    return readFileSync(join(stateDir, FILE), 'utf8');
-  } catch {
-    return '{}';
   }
 }

@@ -1,6 +1,7 @@
 /** Carries the host's address to the next agent process, so that a restart does not follow a moved default route. */
-import { mkdirSync, readFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 import { replaceFileSync } from '../../lib/host/replace-file.ts';
 import { isString, objectOf } from '../../model/json.ts';
 import type { HostNetwork } from '../address/host-network.ts';
@@ -12,7 +13,7 @@ export const ADDRESS_FILE = 'host-address';
 export function keepAddress(stateDir: string, addressRules: readonly AddressRule[], network: HostNetwork): () => void {
   const path = join(stateDir, ADDRESS_FILE);
   const rules = addressRules.map(ruleText).join(',');
-  let stored = readStored(path);
+  let stored = readFileOrEmpty(path);
   const saved = objectOf(stored);
   if (saved.rules === rules && isString(saved.ip)) network.resume(saved.ip);
   const save = (): void => {
@@ -29,12 +30,4 @@ export function keepAddress(stateDir: string, addressRules: readonly AddressRule
   };
   save();
   return save;
-}
-
-function readStored(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '{}';
-  }
 }

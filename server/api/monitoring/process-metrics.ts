@@ -1,7 +1,8 @@
 /** Metrics of the process, under the names that every Prometheus client uses. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import type { Registry } from 'prom-client';
 import { descriptorLimit } from '../../../lib/host/descriptors.ts';
+import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { plainMetrics } from './plain-metrics.ts';
 
 export function processMetrics(registry: Registry): void {
@@ -33,9 +34,5 @@ function openDescriptors(): number {
 
 /** Returns 0 on systems other than Linux. */
 function virtualMemory(): number {
-  try {
-    return Number(/^VmSize:\s+(\d+) kB/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? 0) * 1024;
-  } catch {
-    return 0;
-  }
+  return Number(/^VmSize:\s+(\d+) kB/m.exec(readFileOrEmpty('/proc/self/status'))?.[1] ?? 0) * 1024;
 }
