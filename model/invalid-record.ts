@@ -1,4 +1,4 @@
-import { isObject } from './json.ts';
+import { isObject, tryParseJson } from './json.ts';
 
 /** What a reader returns for a value that it cannot use. Anybody with write permission may have stored it. */
 export class InvalidRecord {
@@ -10,12 +10,9 @@ export class InvalidRecord {
 }
 
 export function parseObject(text: string): Readonly<Record<string, unknown>> | InvalidRecord {
-  try {
-    const value: unknown = JSON.parse(text);
-    return isObject(value) ? value : new InvalidRecord('the value must be a JSON object');
-  } catch {
-    return new InvalidRecord('the value is not valid JSON');
-  }
+  const value = tryParseJson(text);
+  if (value === undefined) return new InvalidRecord('the value is not valid JSON');
+  return isObject(value) ? value : new InvalidRecord('the value must be a JSON object');
 }
 
 export function rejectField(name: string, expected: string): InvalidRecord {

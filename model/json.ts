@@ -1,13 +1,18 @@
 /** Reads records that anybody may have written. */
 
+/** Returns undefined if `text` is not valid JSON. */
+export function tryParseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns an object without fields if `text` is no object in JSON. */
 export function objectOf(text: string): Readonly<Record<string, unknown>> {
-  try {
-    const found: unknown = JSON.parse(text);
-    return isObject(found) ? found : {};
-  } catch {
-    return {};
-  }
+  const found = tryParseJson(text);
+  return isObject(found) ? found : {};
 }
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -292,6 +292,7 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
   'server/programs/grpc-proxy': [
+    'model/json.ts',
     'server/programs/start',
     'server/programs/tcp-gateway',
     'lib/flags',

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
+import { tryParseJson } from '../../model/json.ts';
 
 const FORMAT = 1;
 
@@ -36,7 +37,7 @@ export class SnapshotFile {
       throw unusable(this.path, error.message);
     });
     if (text === undefined) return undefined;
-    const snapshot = parsed(text);
+    const snapshot = tryParseJson(text) as (Snapshot & { format: number }) | undefined;
     if (snapshot?.format !== FORMAT) throw unusable(this.path, 'unrecognized file format');
     const found = snapshot.layers.map(({ prefix }) => prefix);
     if (!isDeepStrictEqual(found, prefixes))
@@ -65,14 +66,6 @@ export class SnapshotFile {
     }
     // Not in a later callback, which could miss a snapshot that arrives in between.
     this.#writing = undefined;
-  }
-}
-
-function parsed(text: string): (Snapshot & { format: number }) | undefined {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
   }
 }
 

@@ -9,6 +9,7 @@ import { prefixRange } from '../../client/key.ts';
 import { readPages } from '../../client/pages.ts';
 import { del, put } from '../../client/txn.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { objectOf, scalarText } from '../../model/json.ts';
 import { appliedStart, appliedText } from '../../model/releases/applied.ts';
 import type { Context } from '../context.ts';
 import type { Change } from '../state/changes.ts';
@@ -67,12 +68,8 @@ export const hashOf = (value: Uint8Array): string => createHash('sha256').update
 
 /** A record that somebody has damaged fits no value, so that its key counts as changed by others. */
 function recordOf(value: Uint8Array): Omit<Owned, 'pair'> {
-  try {
-    const { hash, written } = JSON.parse(Buffer.from(value).toString()) as Partial<Owned>;
-    return { hash: String(hash), written: written === true };
-  } catch {
-    return { hash: '', written: false };
-  }
+  const { hash, written } = objectOf(Buffer.from(value).toString());
+  return { hash: scalarText(hash), written: written === true };
 }
 
 const content = (hash: string, written: boolean): Uint8Array => Buffer.from(appliedText(hash, written));

@@ -3,6 +3,7 @@
  * so this list lets the next run recognize its keys, whichever client rolled back.
  */
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
+import { tryParseJson } from '../../model/json.ts';
 import { prunedKey } from '../../model/releases/applied.ts';
 import { releaseKey } from '../../model/releases/key-layout.ts';
 import { RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
@@ -115,10 +116,6 @@ export class PrunedKeys {
 function parseList(value: ByteString): Pruned[] {
   const isPruned = (each: unknown): each is Pruned =>
     Array.isArray(each) && typeof each[0] === 'string' && typeof each[1] === 'number';
-  try {
-    const list: unknown = JSON.parse(value);
-    return Array.isArray(list) ? list.filter(isPruned) : [];
-  } catch {
-    return [];
-  }
+  const list = tryParseJson(value);
+  return Array.isArray(list) ? list.filter(isPruned) : [];
 }

@@ -3,6 +3,7 @@
  * checksum before it.
  */
 import { z } from 'zod';
+import { tryParseJson } from '../../model/json.ts';
 
 /** A pair to write. */
 export interface Entry04 {
@@ -45,23 +46,15 @@ export function entriesOf(text: string, hidden: readonly string[], nowMs: number
 function rootOf(text: string): Node04 | undefined {
   // The server's file begins with a line that has the checksum.
   const start = text.indexOf('{');
-  const value = start === -1 ? undefined : parsed(text.slice(start));
+  const value = start === -1 ? undefined : tryParseJson(text.slice(start));
   const tree = Tree.safeParse(value);
   if (tree.success) return tree.data.Root;
   const file = File.safeParse(value);
   if (!file.success) return undefined;
   const { state } = file.data;
   const octets = typeof state === 'string' ? Buffer.from(state, 'base64') : Buffer.from(state);
-  const inner = Tree.safeParse(parsed(octets.toString()));
+  const inner = Tree.safeParse(tryParseJson(octets.toString()));
   return inner.success ? inner.data.Root : undefined;
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 function collect(node: Node04, hidden: readonly string[], nowMs: number, entries: Entry04[]): void {

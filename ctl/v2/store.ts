@@ -8,6 +8,7 @@ import { request as secureRequest } from 'node:https';
 import { parseEndpoint } from '../../client/address.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type Pem, pemOptions } from '../../lib/host/pem.ts';
+import { objectOf, scalarText } from '../../model/json.ts';
 import type { CommandError, Context } from '../context.ts';
 import { remedy } from '../hints.ts';
 import { Exit2, failure } from './exit.ts';
@@ -236,13 +237,7 @@ export function json(reply: Reply2): unknown {
 
 /** The error message in a response of the members and auth APIs. */
 export function messageOf(reply: Reply2): string {
-  try {
-    const { message } = JSON.parse(reply.text) as { message?: string };
-    if (message) return message;
-  } catch {
-    // It is plain text.
-  }
-  return reply.text.trim() || `HTTP ${reply.status}`;
+  return scalarText(objectOf(reply.text).message) || reply.text.trim() || `HTTP ${reply.status}`;
 }
 
 function membersOf(reply: Reply2): Member2[] {

@@ -2,6 +2,7 @@
 
 import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
+import { isObject } from '../../model/json.ts';
 import type { CheckStatus } from '../../model/services/check-result.ts';
 import { fullName } from '../desired.ts';
 import { serviceOf } from '../files/defined-service.ts';
@@ -109,8 +110,4 @@ function unwrapped(body: unknown): Record<string, unknown> {
   const inner = isObject(body) && Object.keys(body).length === 1 && isObject(body.service) ? body.service : body;
   if (isObject(inner)) return inner;
   throw new Refusal(400, 'expected one service as a JSON object, such as {"name": "shop", "port": 8080}');
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

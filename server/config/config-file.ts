@@ -5,6 +5,7 @@
 import { similarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
+import { isObject } from '../../lib/formats/json.ts';
 import { parseYaml, type YamlDocument } from '../../lib/formats/yaml.ts';
 
 export interface FileSetting {
@@ -127,8 +128,4 @@ function textOf(value: unknown, duration: boolean, source: string): string {
   if (typeof value === 'object') throw new UsageError(`${source}: must be a scalar or a list`);
   if (duration && typeof value === 'number' && value !== 0) return `${value}ns`;
   return String(value as string | number | boolean | bigint);
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -7,6 +7,7 @@ import type { Context, Hono } from 'hono';
 import { createMiddleware } from 'hono/factory';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
+import { objectOf } from '../../model/json.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
 import { errorAnswer } from '../api/kv/errors.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
@@ -129,8 +130,7 @@ class Console {
     const session = sessionOf(c, this.#cookie);
     if (!this.#isOwnPage(c, session)) return badToken(c);
     const body = await readBody(c, LOGIN_BYTES_MAX);
-    const sent = body instanceof BodyTooLarge ? undefined : parsed(body.toString('utf8'));
-    const { name, password } = sent ?? {};
+    const { name, password } = body instanceof BodyTooLarge ? {} : objectOf(body.toString('utf8'));
     if (typeof name !== 'string' || typeof password !== 'string') {
       return c.json({ error: 'expected a JSON object with the string fields "name" and "password"' }, 400);
     }
@@ -222,15 +222,6 @@ function failed(c: Context, error: RosterError): Response {
 /** The page asks for its session again and repeats the request. */
 function badToken(c: Context): Response {
   return c.json({ error: `the ${REQUEST_TOKEN} header does not match this session`, code: 'BadToken' }, 403);
-}
-
-function parsed(text: string): Partial<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? value : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Path and query below the API, as sent if possible, because keys may contain what URL parsing changes. */

@@ -9,6 +9,7 @@ import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { Backoff } from '../../../lib/host/wait.ts';
+import { objectOf } from '../../../model/json.ts';
 
 export interface RegistrationOptions {
   readonly client: ClientOptions;
@@ -66,17 +67,9 @@ export class Registration extends KeptKeys {
 
 /** Undefined if the value is not a registration. */
 function memberOf(kv: KeyValue): Member | undefined {
-  const read = (text: string): Record<string, unknown> => {
-    try {
-      const value: unknown = JSON.parse(text);
-      return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
-    } catch {
-      return {};
-    }
-  };
-  const { Addr: address, Metadata: metadata } = read(Buffer.from(kv.value).toString());
+  const { Addr: address, Metadata: metadata } = objectOf(Buffer.from(kv.value).toString());
   if (typeof address !== 'string') return undefined;
-  const name = typeof metadata === 'string' ? read(metadata).name : undefined;
+  const name = typeof metadata === 'string' ? objectOf(metadata).name : undefined;
   return proxyMember(typeof name === 'string' ? name : byteStringToUtf8(kv.key), address);
 }
 
