@@ -4,6 +4,7 @@
  * try lists there. A union reports its own path instead of the member's, so they also try the directories under it.
  */
 import { type Directory, findNode, isDirectory, isListIndex, readList, toPlain } from '../../model/config/tree.ts';
+import { append } from '../../model/fleet/group.ts';
 import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 
 type Tree = Directory<string>;
@@ -66,11 +67,7 @@ function planGuesses(directory: Tree, issue: SchemaIssue, lists: ReadonlySet<Tre
 function groupCandidates(root: Tree, lists: ReadonlySet<Tree>): Tree[][] {
   const groups = new Map<string, Tree[]>();
   const visit = (directory: Tree, pattern: string): void => {
-    if (!lists.has(directory) && readList(directory) !== undefined) {
-      const group = groups.get(pattern) ?? [];
-      group.push(directory);
-      groups.set(pattern, group);
-    }
+    if (!lists.has(directory) && readList(directory) !== undefined) append(groups, pattern, directory);
     for (const [name, child] of directory) {
       if (isDirectory(child)) visit(child, `${pattern}/${isListIndex(name) ? '' : name}`);
     }

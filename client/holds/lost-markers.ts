@@ -1,6 +1,7 @@
 /** Finds out whether the markers that a list lacks were deleted, or lost in a restore or rebuild. */
 import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { groupBy } from '../../model/fleet/group.ts';
 import { isStillLost, type LostMarker } from '../../model/holds/catalog-state.ts';
 import {
   coversMarker,
@@ -31,13 +32,7 @@ type ByWriter = Map<string, LostMarker[]>;
 
 /** Follows the writers' records until each marker has been written again or is known to be deleted. */
 export async function followLostMarkers(markers: readonly LostMarker[], parts: LostMarkerParts): Promise<void> {
-  const byWriter: ByWriter = new Map();
-  for (const each of markers) {
-    const prefix = formatWriterPrefix(each.origin.writer);
-    const group = byWriter.get(prefix) ?? [];
-    group.push(each);
-    byWriter.set(prefix, group);
-  }
+  const byWriter = groupBy(markers, ({ origin }) => formatWriterPrefix(origin.writer));
   if (byWriter.size > SEPARATE_WRITERS_MAX) await follow(WRITERS_PREFIX, byWriter, parts);
   else await Promise.all([...byWriter].map((entry) => follow(entry[0], new Map([entry]), parts)));
 }

@@ -1,5 +1,6 @@
 /** The operator's side: which applications and renderers subscribe to a configuration, and how its canary is doing. */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
+import { append } from '../fleet/group.ts';
 import { isRecordOf, isString, objectOf } from '../json.ts';
 import { decodeName, PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';
 import type { Entry } from '../store.ts';
@@ -94,11 +95,7 @@ function parseShared(path: string, text: string): Content | undefined {
 export function groupReports(reports: Iterable<InstanceReport>): Map<string, InstanceReport[]> {
   const groups = new Map<string, InstanceReport[]>();
   for (const report of reports) {
-    for (const prefix of Object.keys({ ...report.runs, ...report.refuses })) {
-      const group = groups.get(prefix) ?? [];
-      group.push(report);
-      groups.set(prefix, group);
-    }
+    for (const prefix of Object.keys({ ...report.runs, ...report.refuses })) append(groups, prefix, report);
   }
   return groups;
 }

@@ -3,6 +3,7 @@
 import { parseKey } from '../config/key-path.ts';
 import { ENCRYPTED } from '../config/sealed-text.ts';
 import { isListIndex, type Marker } from '../config/tree.ts';
+import { append } from '../fleet/group.ts';
 import { ownPrefixAt } from '../prefixes.ts';
 
 /** Followed by the prefix that the schema applies to. */
@@ -75,10 +76,7 @@ export function groupBySchema<P extends { readonly key: string }>(
   const groups = new Map<string, P[]>();
   for (const pair of pairs) {
     const prefix = findSchemaPrefix(pair.key, prefixes);
-    if (prefix === undefined) continue;
-    const group = groups.get(prefix) ?? [];
-    group.push(pair);
-    groups.set(prefix, group);
+    if (prefix !== undefined) append(groups, prefix, pair);
   }
   return groups;
 }
