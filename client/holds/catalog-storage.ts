@@ -3,6 +3,7 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { readSavedCatalog, type SavedCatalog, writeSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 
@@ -48,12 +49,9 @@ export class CatalogSaver {
   readonly #storage: CatalogStorage;
   readonly #read: () => SavedCatalog;
   readonly #log: Logger;
-  #timer: NodeJS.Timeout | undefined;
-  #saving: Promise<void> | undefined;
+  readonly #saves = new ScheduledTask(() => this.#saveIfDue(), { unref: true });
   #nextMs = 0;
-  #isDirty = false;
   #isUsed = false;
-  #isClosed = false;
   #hasFailed = false;
 
   constructor(storage: CatalogStorage, read: () => SavedCatalog, log: Logger) {
@@ -63,31 +61,25 @@ export class CatalogSaver {
   }
 
   noteChange(): void {
-    this.#isDirty = true;
     this.#isUsed = true;
-    if (this.#isClosed || this.#saving !== undefined) return;
-    const start = (): void => {
-      this.#timer = undefined;
-      this.#saving = this.#save().then(() => {
-        this.#saving = undefined;
-        if (this.#isDirty) this.noteChange();
-      });
-    };
-    this.#timer ??= setTimeout(start, Math.max(this.#nextMs - performance.now(), 0)).unref();
+    this.#saves.runIn(this.#nextMs - performance.now());
   }
 
   /** Saves once more, which also records the latest confirmation. */
   async close(): Promise<void> {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    clearTimeout(this.#timer);
-    await this.#saving;
+    if (this.#saves.isClosed) return;
+    await this.#saves.close();
     if (this.#isUsed) await this.#save();
+  }
+
+  /** A change during a save was scheduled before that save had set the next time. */
+  async #saveIfDue(): Promise<void> {
+    if (performance.now() < this.#nextMs) this.noteChange();
+    else await this.#save();
   }
 
   async #save(): Promise<void> {
     const startMs = performance.now();
-    this.#isDirty = false;
     try {
       await this.#storage.save(this.#read());
       this.#hasFailed = false;

@@ -1,6 +1,7 @@
 /** Whether a reader's data is current. Only a confirmation from the store makes it so; silence does not. */
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { HeartbeatGroup } from '../api.ts';
 
 /** A shorter failure is not reported, because it may be a leader election or a restart. */
@@ -48,10 +49,8 @@ export class FreshnessTracker {
   readonly #onChange: (freshness: Freshness) => void;
   readonly #onReset: () => void;
   #reported: StaleCause | undefined;
-  #isClosed = false;
   /** One timer for all sources, of which a renderer can have thousands. */
-  #timer: NodeJS.Timeout | undefined;
-  #dueMs = Number.POSITIVE_INFINITY;
+  readonly #reports = new ScheduledTask(() => this.#report(), { unref: true });
   #resetMs = Number.NEGATIVE_INFINITY;
   #savedAt: Date | undefined;
 
@@ -122,13 +121,12 @@ export class FreshnessTracker {
 
   /** The source is no longer read. A closed tracker keeps it, so that the time of its confirmation can be saved. */
   forget(key: unknown): void {
-    if (!this.#isClosed && this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
+    if (!this.#reports.isClosed && this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
   }
 
   /** Stops the reports. */
   close(): void {
-    this.#isClosed = true;
-    clearTimeout(this.#timer);
+    void this.#reports.close();
   }
 
   /** Returns a record that no other source shares. */
@@ -148,17 +146,13 @@ export class FreshnessTracker {
   }
 
   #reportAt(dueMs: number): void {
-    if (this.#isClosed || dueMs >= this.#dueMs) return;
-    this.#dueMs = dueMs;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#report(), Math.max(dueMs - performance.now(), 0)).unref();
+    this.#reports.runIn(dueMs - performance.now());
   }
 
   #report(): void {
     const nowMs = performance.now();
     let nextMs = Number.POSITIVE_INFINITY;
     for (const { deadlineMs } of this.#sources.values()) if (deadlineMs > nowMs) nextMs = Math.min(nextMs, deadlineMs);
-    this.#dueMs = Number.POSITIVE_INFINITY;
     this.#reportAt(nextMs);
     const { freshness } = this;
     const cause = freshness.state === 'stale' ? freshness.cause : undefined;

@@ -9,6 +9,7 @@ import { basename, join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { formatOf } from '../../lib/formats/format-of.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { FileDefinitions } from '../consul/agent/file-definitions.ts';
 import { type ConsulFile, type FileProblem, readConsulFile } from '../consul/definition/config-file.ts';
@@ -83,11 +84,7 @@ export class FileSource implements Source {
   #leftAlone: ReadonlySet<string> = new Set();
   #sink: Sink | undefined;
   #watcher: FSWatcher | undefined;
-  #timer: NodeJS.Timeout | undefined;
-  #timerDueMs = Number.POSITIVE_INFINITY;
-  #scanning: Promise<void> | undefined;
-  #again = false;
-  #closed = false;
+  readonly #scans = new ScheduledTask(() => this.#scanFolder());
   #ready = false;
   #trouble = '';
   /** The Consul files have changed since they were last applied. */
@@ -110,9 +107,9 @@ export class FileSource implements Source {
   start(sink: Sink): void {
     this.#sink = sink;
     this.#watcher = watch(this.#options.folder, { depth: 0, ignoreInitial: true, alwaysStat: false });
-    this.#watcher.on('all', () => this.#scan());
+    this.#watcher.on('all', () => this.#scans.runNow());
     this.#watcher.on('error', (error) => this.#unwatched(error));
-    this.#scan();
+    this.#scans.runNow();
   }
 
   get errors(): string[] {
@@ -144,12 +141,12 @@ export class FileSource implements Source {
 
   reload(): Promise<void> {
     const reloaded = new Promise<void>((resolve) => this.#reloads.push(resolve));
-    this.#scan();
+    this.#scans.runNow();
     return reloaded;
   }
 
   readdress(): void {
-    this.#scan();
+    this.#scans.runNow();
   }
 
   #unwatched(error: unknown): void {
@@ -166,42 +163,12 @@ export class FileSource implements Source {
         'inotify instance limit reached; polling service files every second; raise the sysctl ' +
           'fs.inotify.max_user_instances',
       );
-      this.#scanIn(this.#rescanMs);
+      this.#scans.runIn(this.#rescanMs);
     }
   }
 
   async close(): Promise<void> {
-    this.#closed = true;
-    clearTimeout(this.#timer);
-    await this.#watcher?.close();
-    await this.#scanning;
-  }
-
-  #scan(): void {
-    if (this.#closed) return;
-    if (this.#scanning !== undefined) {
-      this.#again = true;
-      return;
-    }
-    this.#scanning = this.#scanFolder().finally(() => {
-      this.#scanning = undefined;
-      if (this.#again) {
-        this.#again = false;
-        this.#scan();
-      } else this.#scanIn(this.#rescanMs);
-    });
-  }
-
-  #scanIn(ms: number): void {
-    if (this.#closed) return;
-    const dueMs = Date.now() + ms;
-    if (this.#timer !== undefined && this.#timerDueMs <= dueMs) return;
-    clearTimeout(this.#timer);
-    this.#timerDueMs = dueMs;
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined;
-      this.#scan();
-    }, ms);
+    await Promise.all([this.#scans.close(), this.#watcher?.close()]);
   }
 
   async #scanFolder(): Promise<void> {
@@ -212,6 +179,7 @@ export class FileSource implements Source {
     if (names !== undefined) await this.#read(names, isForced);
     else if (!this.#ready) await this.#restoreFolder();
     for (const resolve of reloads) resolve();
+    this.#scans.runIn(this.#rescanMs);
   }
 
   async #read(names: readonly string[], isForced: boolean): Promise<void> {
@@ -221,9 +189,9 @@ export class FileSource implements Source {
     for (const [name, file] of this.#files) {
       if (!names.includes(name)) settled = this.#missing(name, file, isForced) && settled;
     }
-    if (this.#closed) return;
+    if (this.#scans.isClosed) return;
     // A service and its checks can be in different files, so Consul's files are applied together.
-    if (!settled) return this.#scanIn(SETTLE_MS);
+    if (!settled) return this.#scans.runIn(SETTLE_MS);
     if (isForced) this.#options.consul.invalidate();
     if (this.#isDirty) await this.#applyConsulFiles();
     if (!this.#isSaved) this.#isSaved = await this.#save();
@@ -242,7 +210,7 @@ export class FileSource implements Source {
       file.stamp = this.#unreadStamp;
       this.#files.set(name, file);
       await this.#restore(path, file);
-      if (this.#closed) return;
+      if (this.#scans.isClosed) return;
       this.#sink?.set(this.#group(name), file.services, false);
     }
     if (this.#isDirty && [...this.#files.values()].some(({ consul }) => consul)) await this.#applyConsulFiles();
@@ -356,7 +324,7 @@ export class FileSource implements Source {
       const isBlank = countDefinitions(found) + found.faults.length === 0 && !found.isCleared;
       const reason = isEmpty(text) ? EMPTY_FILE : NO_DEFINITIONS;
       if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
-      if (!this.#closed) this.#adopt(name, file, found);
+      if (!this.#scans.isClosed) this.#adopt(name, file, found);
       // Consul's files may hold only settings.
       const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
       if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
@@ -388,7 +356,7 @@ export class FileSource implements Source {
       { file: path, reason, kept: countDefinitions(file) },
       'invalid service file; keeping its existing registrations',
     );
-    if (!this.#closed) this.#sink?.set(this.#group(name), file.services, false);
+    if (!this.#scans.isClosed) this.#sink?.set(this.#group(name), file.services, false);
   }
 
   async #hadDefinitions(path: string, file: KnownFile): Promise<boolean> {

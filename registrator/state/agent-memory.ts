@@ -1,5 +1,6 @@
 /** Carries check state and maintenance from one agent process to the next: decides what still applies and when to save. */
 import { monotonicMs } from '../../lib/host/boot.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { DesiredState } from '../desired.ts';
 import type { CheckState } from '../health/check.ts';
 import type { CheckMemory } from '../health/monitor.ts';
@@ -27,11 +28,7 @@ export class AgentMemory implements CheckMemory {
   readonly #unclaimed: Map<string, CheckState>;
   /** After this time, the registrations of the previous process may have expired, and its services may be long dead. */
   readonly #trustedUntilMs: number;
-  #timer: NodeJS.Timeout | undefined;
-  #dueMs = Number.POSITIVE_INFINITY;
-  #isQueued = false;
-  #writing: Promise<unknown> = Promise.resolve();
-  #isClosed = false;
+  readonly #saves = new ScheduledTask(() => this.#save());
 
   /** Loads the file and restores the state of `parts`. `ttlMs` is the TTL of the agent's registrations. */
   constructor(file: Pick<StateFile, 'load' | 'save'>, ttlMs: number, parts: Remembered) {
@@ -65,40 +62,25 @@ export class AgentMemory implements CheckMemory {
   }
 
   noteChange(): void {
-    this.#schedule(CHANGE_DELAY_MS);
+    this.#saves.runIn(CHANGE_DELAY_MS);
   }
 
   noteHeartbeat(): void {
-    this.#schedule(HEARTBEAT_DELAY_MS);
+    this.#saves.runIn(HEARTBEAT_DELAY_MS);
   }
 
   /** Saves for the last time. Only the maintenance is saved unless the services stay registered. */
   async close(staysRegistered: boolean): Promise<void> {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    clearTimeout(this.#timer);
+    if (this.#saves.isClosed) return;
     const state = this.#collect();
     const last = staysRegistered ? state : { ...EMPTY_STATE, maintenance: state.maintenance };
-    await this.#writing;
+    await this.#saves.close();
     // The time of this write tells the next process that the checks are current.
     await this.#file.save(last, Object.keys(last.checks).length > 0);
   }
 
-  #schedule(delayMs: number): void {
-    const dueMs = monotonicMs() + delayMs;
-    if (this.#isClosed || this.#isQueued || dueMs >= this.#dueMs) return;
-    clearTimeout(this.#timer);
-    this.#dueMs = dueMs;
-    this.#timer = setTimeout(() => {
-      this.#dueMs = Number.POSITIVE_INFINITY;
-      this.#isQueued = true;
-      this.#writing = this.#writing.then(() => this.#write());
-    }, delayMs);
-  }
-
-  async #write(): Promise<void> {
-    this.#isQueued = false;
-    if (!this.#isClosed && !(await this.#file.save(this.#collect()))) this.#schedule(RETRY_DELAY_MS);
+  async #save(): Promise<void> {
+    if (!(await this.#file.save(this.#collect()))) this.#saves.runIn(RETRY_DELAY_MS);
   }
 
   #collect(): AgentState {

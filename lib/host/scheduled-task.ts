@@ -1,0 +1,53 @@
+/** A background task that runs at the earliest time requested. Requests coalesce, and runs never overlap. */
+export class ScheduledTask {
+  readonly #run: () => void | Promise<void>;
+  readonly #unref: boolean;
+  #timer: NodeJS.Timeout | undefined;
+  #dueMs = Number.POSITIVE_INFINITY;
+  #running: Promise<void> | undefined;
+  /** The next run is due, and waits for the current one. */
+  #isQueued = false;
+  #isClosed = false;
+
+  /** `run` must not throw. With `unref`, a scheduled run does not keep the process alive. */
+  constructor(run: () => void | Promise<void>, { unref = false } = {}) {
+    this.#run = run;
+    this.#unref = unref;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  runIn(delayMs: number): void {
+    const dueMs = performance.now() + delayMs;
+    if (this.#isClosed || this.#isQueued || dueMs >= this.#dueMs) return;
+    clearTimeout(this.#timer);
+    this.#dueMs = dueMs;
+    const fire = (): void => {
+      this.#dueMs = Number.POSITIVE_INFINITY;
+      this.runNow();
+    };
+    this.#timer = setTimeout(fire, Math.max(delayMs, 0));
+    if (this.#unref) this.#timer.unref();
+  }
+
+  runNow(): void {
+    if (this.#isClosed) return;
+    this.#isQueued = this.#running !== undefined;
+    if (this.#isQueued) return;
+    const result = this.#run();
+    if (!(result instanceof Promise)) return;
+    this.#running = result.finally(() => {
+      this.#running = undefined;
+      if (this.#isQueued) this.runNow();
+    });
+  }
+
+  /** Cancels all further runs, and resolves when the current one has ended. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    await this.#running;
+  }
+}
