@@ -96,7 +96,7 @@ const allowed: Record<string, readonly string[]> = {
 
   'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
 
-  'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2'],
+  'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/host/listen.ts'],
   'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
   'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
 

@@ -3,8 +3,9 @@ import { lstatSync, rmSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
-import { type AddressInfo, connect } from 'node:net';
+import { connect } from 'node:net';
 import { shareConnectionBudget } from '../host/descriptors.ts';
+import { startListening } from '../host/listen.ts';
 import { type Logger, silentLogger } from '../host/log.ts';
 import type { ListenAddress } from './address.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from './certificate.ts';
@@ -49,15 +50,11 @@ export async function listenHttp(
   server.maxConnections = connectionsMax;
   shareConnectionBudget(server);
   server.keepAliveTimeout = IDLE_TIMEOUT_MS;
-  await new Promise<void>((resolve, reject) => {
-    // Never removed, because a failed accept (too many open files) must not end the process.
-    server.on('error', reject);
-    // Many clients may connect at once, for example after a restart.
-    server.listen({ ...address, backlog: connectionsMax }, () => resolve());
-  });
+  // Many clients may connect at once, for example after a restart.
+  const port = await startListening(server, { ...address, backlog: connectionsMax });
   if (isSocket && socketMode !== undefined) await chmod(address.path, socketMode);
   return {
-    port: isSocket ? 0 : (server.address() as AddressInfo).port,
+    port,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

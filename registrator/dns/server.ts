@@ -1,6 +1,7 @@
 /** The DNS server: receives queries over UDP and TCP, and has them answered by the zone. */
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { hostname } from 'node:os';
+import { startListening } from '../../lib/host/listen.ts';
 import { isLoopback } from '../address/host.ts';
 import { type Query, readQuery, TCP_BYTES_MAX, writeReply, writeTruncated } from './message.ts';
 import { QueryCounts, type Transport } from './query-counts.ts';
@@ -37,7 +38,7 @@ export async function serveDns(
   for (let attempt = 1; ; attempt++) {
     const tcp = createServer((socket) => follow(socket, zone, connections, counts));
     tcp.maxConnections = TCP_CONNECTIONS_MAX;
-    const chosen = await listenTcp(tcp, host, port);
+    const chosen = await startListening(tcp, { host, port });
     const limit = new RateLimit();
     let udp: UdpSockets;
     try {
@@ -133,13 +134,5 @@ function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: Qu
         socket.write(Buffer.concat([head, response]));
       });
     }
-  });
-}
-
-function listenTcp(server: Server, host: string, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
-    server.on('error', reject);
-    server.listen(port, host, () => resolve((server.address() as { port: number }).port));
   });
 }

@@ -12,6 +12,7 @@ import { stream } from '../../lib/grpc/call/service.ts';
 import { Http2Connection, type Http2Options } from '../../lib/grpc/http2/connection.ts';
 import { grpcHandler } from '../../lib/grpc/server/server.ts';
 import { shareConnectionBudget } from '../../lib/host/descriptors.ts';
+import { startListening } from '../../lib/host/listen.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from '../../lib/http/certificate.ts';
 import type { ServiceLookup } from '../catalog/service-lookup.ts';
@@ -84,13 +85,7 @@ export async function serveXds(
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket));
   });
-  const listening = await new Promise<number>((resolve, reject) => {
-    // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
-    server.on('error', reject);
-    server.listen({ host, port, backlog: CONNECTIONS_MAX }, () => {
-      resolve((server.address() as { port: number }).port);
-    });
-  });
+  const listening = await startListening(server, { host, port, backlog: CONNECTIONS_MAX });
   return {
     port: listening,
     async close() {

@@ -18,7 +18,8 @@ const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'confd', 'lib
 /** Imports whose results emit errors. */
 const EMITTERS =
   /^import (?!type )\{[^}]*\b(?:Worker|spawn|fork|createServer|createAdaptorServer|createSocket|connect|request|WebSocket|watch|createClient)\b[^}]*\} from '(?:node:(?!.*test)[\w/]+|ws|chokidar|redis|@hono\/node-server)';/m;
-const LISTENS = /\.(?:on|once)\('error'/;
+/** `startListening` adds a permanent listener, which the last test checks. */
+const LISTENS = /\.(?:on|once)\('error'|\bstartListening\(/;
 
 /** Files without a listener of their own, and why they need none. */
 const OTHERWISE: Readonly<Record<string, string>> = {
@@ -43,9 +44,11 @@ it('starts threads only in job-threads.ts, which turns their errors into answers
 it('keeps the listener of a server for as long as it accepts connections', () => {
   // A server without options and listeners only looks for a free port.
   const creates = /\bcreate(?:Net|Adaptor)?Server\((?!\))/;
-  const listening = sources.filter(({ text }) => /\.listen\(/.test(text) && creates.test(text));
+  const listening = sources.filter(({ text }) => /\.listen\(|\bstartListening\(/.test(text) && creates.test(text));
   expect(listening.length).toBeGreaterThan(6);
-  const without = listening.filter(({ text }) => !/\.on\('error'/.test(text)).map(({ name }) => name);
+  const without = listening
+    .filter(({ text }) => !/\.on\('error'|\bstartListening\(/.test(text))
+    .map(({ name }) => name);
   // A process of its own, which may end.
   expect(without).toEqual(['server/programs/dev/demo-service.ts']);
 });

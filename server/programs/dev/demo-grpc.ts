@@ -10,6 +10,7 @@ import { message, string } from '../../../core/wire/schema.ts';
 import { unary } from '../../../lib/grpc/call/service.ts';
 import { Http2Connection } from '../../../lib/grpc/http2/connection.ts';
 import { grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { startListening } from '../../../lib/host/listen.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { serveXds } from '../../../registrator/xds/server.ts';
@@ -89,10 +90,7 @@ async function startGreeter(name: string): Promise<{ name: string; port: number;
     connection.onClose = () => connections.delete(connection);
   });
   server.maxConnections = CONNECTIONS_MAX;
-  const port = await new Promise<number>((resolve, reject) => {
-    server.on('error', reject);
-    server.listen(0, '127.0.0.1', () => resolve((server.address() as { port: number }).port));
-  });
+  const port = await startListening(server, { host: '127.0.0.1', port: 0 });
   const close = (): void => {
     server.close();
     for (const connection of connections) connection.destroy();

@@ -3,7 +3,8 @@
  * address; then one socket serves both servers.
  */
 import { lstatSync, rmSync } from 'node:fs';
-import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { startListening } from '../../../lib/host/listen.ts';
 import { isSecureUrl, socketAddress } from '../../config/socket-address.ts';
 
 /** Maximum length of a socket's path, in bytes (sockaddr_un). */
@@ -79,14 +80,10 @@ function mayShare(a: Binding, b: Binding): boolean {
 async function listen(server: Server, url: string): Promise<string> {
   const address = socketAddress(url);
   if ('path' in address) await removeStaleSocket(address.path);
-  await new Promise<void>((resolve, reject) => {
-    // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
-    server.on('error', reject);
-    server.listen(address, () => resolve());
-  });
+  const port = await startListening(server, address);
   if ('path' in address) return url;
   const { protocol, hostname } = new URL(url);
-  return `${protocol}//${hostname}:${(server.address() as AddressInfo).port}`;
+  return `${protocol}//${hostname}:${port}`;
 }
 
 /** A server that passes connections that begin with a TLS handshake to `secure`, and others to `plain`. */
