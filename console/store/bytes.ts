@@ -1,33 +1,14 @@
 /** Keys and values. Both are bytes; inside the console they are strings with one character per byte. */
+import { encodeUtf8 as fromText, decodeUtf8 as toText } from '../../model/byte-text.ts';
+
+export { fromText, toText };
 
 export type Bytes = string;
 
-const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
-const encoder = new TextEncoder();
-
-/** Such text is its own UTF-8; most keys are. */
-const isAscii = (text: string) => !/[^ -~]/.test(text);
-
-export function fromText(text: string): Bytes {
-  if (isAscii(text)) return text;
-  let bytes = '';
-  for (const byte of encoder.encode(text)) bytes += String.fromCharCode(byte);
-  return bytes;
-}
 
 export function toUint8(bytes: Bytes): Uint8Array {
   return Uint8Array.from(bytes, (character) => character.charCodeAt(0));
-}
-
-/** Returns undefined if the bytes are not UTF-8. */
-export function toText(bytes: Bytes): string | undefined {
-  if (isAscii(bytes)) return bytes;
-  try {
-    return strict.decode(toUint8(bytes));
-  } catch {
-    return undefined;
-  }
 }
 
 /** Replaces invalid bytes, as agents and clients do when they read a record. */

@@ -1,6 +1,6 @@
 /** The templates of all renderers, as `roster confd --publish` reports them. */
 import { computed } from '@preact/signals';
-import { PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
+import { decodeName, PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { Mirror } from './mirror.ts';
@@ -37,15 +37,6 @@ export function pathOf({ report, resource }: Template): string {
   return report?.dest ?? resource;
 }
 
-export type Look = 'failed' | 'unreadable' | 'differs' | 'missing';
-
-/** What a person should look at; undefined: nothing. */
-export function lookOf({ report }: Template): Look | undefined {
-  if (report === undefined) return 'unreadable';
-  if (report.state === 'failed') return 'failed';
-  return report.state === 'waiting' || report.onDisk === 'same' ? undefined : report.onDisk;
-}
-
 /** Whether the template reads any of the keys that begin with `prefix`. */
 export function reads({ report }: Template, prefix: string): boolean {
   return (report?.prefixes ?? []).some((each) => prefix.startsWith(each) || each.startsWith(prefix));
@@ -59,17 +50,8 @@ function templateOf(pair: Pair): Template {
   if (known !== undefined) return known;
   const { key, value, modRevision } = pair;
   const id = key.slice(ROOT.length);
-  const [node = '', resource = ''] = id.split('/').map(decoded);
+  const [node = '', resource = ''] = id.split('/').map(decodeName);
   const template = { id, key, node, resource, value, modRevision, report: readPublished(toText(value) ?? '') };
   parsed.set(pair, template);
   return template;
-}
-
-/** Anybody may write such a key, so its name can be anything. */
-function decoded(part: Bytes): string {
-  try {
-    return decodeURIComponent(part);
-  } catch {
-    return part;
-  }
 }
