@@ -1,6 +1,7 @@
 /** Chooses ports for servers that get theirs from somebody else. */
 import { randomInt } from 'node:crypto';
-import { createServer } from 'node:net';
+import { createServer, type ListenOptions } from 'node:net';
+import { startListening } from './listen.ts';
 
 /** Below the kernel's range for outgoing connections, and above the ports that services usually have. */
 const FIRST = 11_000;
@@ -16,17 +17,17 @@ const given = new Set<number>();
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const port = randomInt(FIRST, AFTER_LAST);
-    if (given.has(port) || !(await isFree(port))) continue;
+    if (given.has(port) || (await tryPort({ port })) === undefined) continue;
     given.add(port);
     return port;
   }
   throw new Error(`no free port found between ${FIRST} and ${AFTER_LAST - 1} after ${ATTEMPTS_MAX} attempts`);
 }
 
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen(port, () => server.close(() => resolve(true)));
-  });
+/** Listens and closes again. Resolves with the port, or with undefined if it is not available. */
+export async function tryPort(options: ListenOptions): Promise<number | undefined> {
+  const server = createServer();
+  const port = await startListening(server, options).catch(() => undefined);
+  await new Promise((resolve) => server.close(resolve));
+  return port;
 }

@@ -4,12 +4,12 @@
  */
 
 import { readFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { Client } from '../../../client/client.ts';
 import { agentName } from '../../../client/own-name.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
+import { tryPort } from '../../../lib/host/free-port.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { aborted } from '../../../lib/host/wait.ts';
 import { DEMO_MEMBER } from '../../../model/demo.ts';
@@ -215,16 +215,6 @@ function toggleByKeys(demo: DemoServices, tell: Say): () => Promise<void> {
 
 /** Returns the port if it is free, otherwise any free one. */
 async function choosePort(preferred: number): Promise<number> {
-  return (await tryPort(preferred)) ?? (await tryPort(0))!;
-}
-
-function tryPort(port: number): Promise<number | undefined> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once('error', () => resolve(undefined));
-    probe.listen(port, '127.0.0.1', () => {
-      const got = (probe.address() as { port: number }).port;
-      probe.close(() => resolve(got));
-    });
-  });
+  const host = '127.0.0.1';
+  return (await tryPort({ host, port: preferred })) ?? (await tryPort({ host, port: 0 }))!;
 }
