@@ -2,8 +2,7 @@
  * Backend for environment variables, with confd's names: the variable `DATABASE_HOST` is the key `/database/host`. Two
  * underscores stand for one underscore in the key, which confd cannot express: `MAX__CONNS` is `/max_conns`.
  */
-import { readFileSync } from 'node:fs';
-import { asBuffer } from '../../../core/util/bytes.ts';
+import { REPLACEMENT, variableBytes } from '../../../lib/host/raw-process.ts';
 import { valueText } from '../../../lib/text/byte-text.ts';
 import { type Backend, PairList, type Reading } from './backend.ts';
 
@@ -27,28 +26,6 @@ export function selectedVariables(environment: NodeJS.ProcessEnv, paths: readonl
   return keys.filter((key) => paths.some((path) => selectsVariable(path, key))).sort();
 }
 
-/**
- * Returns the variables as bytes. Node decodes them as UTF-8 and loses invalid bytes; /proc has the original bytes from
- * the start of the process.
- */
-function rawVariables(): Map<string, Uint8Array> {
-  const found = new Map<string, Uint8Array>();
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync('/proc/self/environ');
-  } catch {
-    return found;
-  }
-  for (let at = 0; at < bytes.length; ) {
-    const end = bytes.indexOf(0, at);
-    const entry = bytes.subarray(at, end < 0 ? undefined : end);
-    const equals = entry.indexOf('=');
-    if (equals > 0) found.set(entry.toString('utf8', 0, equals), entry.subarray(equals + 1));
-    at += entry.length + 1;
-  }
-  return found;
-}
-
 export class EnvironmentBackend implements Backend {
   readonly name = 'the environment';
   readonly #environment: NodeJS.ProcessEnv;
@@ -59,14 +36,10 @@ export class EnvironmentBackend implements Backend {
 
   async read(): Promise<Reading> {
     const list = new PairList(this.name);
-    let raw: Map<string, Uint8Array> | undefined;
     for (const [name, value] of Object.entries(this.#environment)) {
       if (value === undefined) continue;
-      const lossy = value.includes('\ufffd');
-      if (lossy) raw ??= rawVariables();
-      const bytes = lossy ? raw!.get(name) : undefined;
-      const known = bytes !== undefined && asBuffer(bytes).toString('utf8') === value;
-      list.set(keyOfVariable(name), known ? valueText(bytes) : value);
+      const bytes = value.includes(REPLACEMENT) ? variableBytes(name, value) : undefined;
+      list.set(keyOfVariable(name), bytes === undefined ? value : valueText(bytes));
     }
     return { whole: true, pairs: list.pairs };
   }
