@@ -281,7 +281,7 @@ const allowed: Record<string, readonly string[]> = {
     'lib/host',
     'core',
   ],
-  'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'core'],
+  'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'lib/host/listen.ts', 'core'],
   'server/programs/start': ['server/config', 'lib/host', 'core/util'],
   'server/programs/tcp-gateway': [
     'server/programs/start',

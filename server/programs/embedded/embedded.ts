@@ -2,8 +2,9 @@
  * `rosterd/embedded`: members inside another program, for its tests above all. A member listens on 127.0.0.1 only, so
  * that clients of every kind can use it.
  */
-import { createServer, type Server } from 'node:net';
+import { createServer } from 'node:net';
 import { namesCheck, wrong } from '../../../client/call-options.ts';
+import { startListening } from '../../../lib/host/listen.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import { startServer } from '../serve/serve.ts';
@@ -131,18 +132,8 @@ async function withFreePorts<T>(count: number, start: (ports: number[]) => Promi
 
 /** All are held until the last one is found, so that they differ. */
 async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from(
-      { length: count },
-      () =>
-        new Promise<Server>((resolve, reject) => {
-          const server = createServer();
-          server.once('error', reject);
-          server.listen(0, HOST, () => resolve(server));
-        }),
-    ),
-  );
-  const ports = servers.map((server) => (server.address() as { port: number }).port);
+  const servers = Array.from({ length: count }, () => createServer());
+  const ports = await Promise.all(servers.map((server) => startListening(server, { host: HOST, port: 0 })));
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   return ports;
 }
