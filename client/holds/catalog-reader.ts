@@ -1,6 +1,7 @@
 /** Runs a {@link CatalogState} for an output: mirrors the markers, probes held instances, keeps time and saves it. */
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { CatalogState, type InstanceKey, readRegistration, type Settled } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
@@ -64,6 +65,7 @@ export class CatalogReader {
   readonly #mirrors: RecordMirrors;
   readonly #prober: Prober;
   readonly #saver: CatalogSaver | undefined;
+  readonly #settling = new ScheduledTask(() => this.#parts.onChange(this.settle()), { unref: true });
   readonly #stop = new AbortController();
   /** The clock is monotonic, and comparable across restarts. */
   readonly #originMs = Date.now() - performance.now();
@@ -75,8 +77,6 @@ export class CatalogReader {
   #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
   #firstListMs: number | undefined;
   #revision = 0;
-  #timer: NodeJS.Timeout | undefined;
-  #timerMs = Number.POSITIVE_INFINITY;
   #announcement: NodeJS.Timeout | undefined;
   #wasDenied = false;
 
@@ -98,7 +98,7 @@ export class CatalogReader {
     if (maxMs === 0) this.#mirrors.close();
     this.#prober = new Prober(probe || probeTcp, (list, held, result) => {
       this.state.noteProbe(list, held, result);
-      this.#settleAt(this.#nowMs() + BATCH_MS);
+      this.#settling.runIn(BATCH_MS);
     });
     this.#saver = storage && new CatalogSaver(storage, () => this.save(), log);
   }
@@ -199,7 +199,7 @@ export class CatalogReader {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    clearTimeout(this.#timer);
+    void this.#settling.close();
     clearTimeout(this.#announcement);
     this.#prober.close();
     this.#mirrors.close();
@@ -218,14 +218,7 @@ export class CatalogReader {
   }
 
   #settleAt(dueMs: number): void {
-    if (dueMs >= this.#timerMs || this.#stop.signal.aborted) return;
-    clearTimeout(this.#timer);
-    this.#timerMs = dueMs;
-    const fire = (): void => {
-      this.#timerMs = Number.POSITIVE_INFINITY;
-      this.#parts.onChange(this.settle());
-    };
-    this.#timer = setTimeout(fire, Math.min(Math.max(Math.ceil(dueMs - this.#nowMs()), 1), TIMER_MS_MAX)).unref();
+    if (Number.isFinite(dueMs)) this.#settling.runIn(Math.min(Math.ceil(dueMs - this.#nowMs()), TIMER_MS_MAX));
   }
 
   #announceSoon(): void {

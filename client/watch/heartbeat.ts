@@ -9,6 +9,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { Backoff, sleep, within } from '../../lib/host/wait.ts';
 import type { CallOptions, HeartbeatGroup } from '../api.ts';
 import { isDenial } from '../denial.ts';
@@ -49,8 +50,7 @@ export class Heartbeat {
   readonly #grouped = new Map<HeartbeatGroup, Set<Watch>>();
   /** Added since the latest heartbeat began, which therefore says nothing about them. */
   readonly #added = new Set<Watch>();
-  #timer: NodeJS.Timeout | undefined;
-  #dueMs = Number.POSITIVE_INFINITY;
+  readonly #beats = new ScheduledTask(() => this.#beat(), { unref: true });
   #isBeating = false;
   /** The delay that watches added during the running heartbeat have asked for. */
   #deferredMs = Number.POSITIVE_INFINITY;
@@ -61,7 +61,7 @@ export class Heartbeat {
   constructor(host: HeartbeatHost, signal: AbortSignal) {
     this.#host = host;
     this.#signal = signal;
-    signal.addEventListener('abort', () => clearTimeout(this.#timer));
+    signal.addEventListener('abort', () => void this.#beats.close());
   }
 
   /** Must be called when a watch that wants confirmations is requested on the stream. */
@@ -97,15 +97,10 @@ export class Heartbeat {
 
   #schedule(delayMs: number): void {
     if (this.#isBeating) this.#deferredMs = Math.min(this.#deferredMs, delayMs);
-    const dueMs = performance.now() + delayMs;
-    if (this.#isBeating || this.#signal.aborted || dueMs >= this.#dueMs) return;
-    clearTimeout(this.#timer);
-    this.#dueMs = dueMs;
-    this.#timer = setTimeout(() => void this.#beat(), delayMs).unref();
+    else if (!this.#signal.aborted) this.#beats.runIn(delayMs);
   }
 
   async #beat(): Promise<void> {
-    this.#dueMs = Number.POSITIVE_INFINITY;
     this.#added.clear();
     const [someGroup = []] = this.#grouped.values();
     const [first] = this.#single.size > 0 ? this.#single : someGroup;
