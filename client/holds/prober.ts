@@ -4,7 +4,8 @@ import { isForbidden } from '../../lib/host/forbidden-address.ts';
 import { findLocalError } from '../../lib/host/local-errors.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import type { ProbeResult } from '../../model/holds/catalog-state.ts';
-import type { InstanceList, MissingInstance } from '../../model/holds/instance-list.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
+import type { TrackedInstance } from '../../model/holds/tracked-instance.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 
 export const PROBE_INTERVAL_MS = 5_000;
@@ -41,12 +42,12 @@ export const probeAnyAddress: Probe = (host, port, signal) =>
 export const probeTcp: Probe = async (ip, port, signal) =>
   isForbidden(ip) ? 'refused' : probeAnyAddress(ip, port, signal);
 
-type OnResult = (list: InstanceList, held: MissingInstance, result: ProbeResult) => void;
+type OnResult = (list: InstanceList, held: TrackedInstance, result: ProbeResult) => void;
 
 interface Target {
   readonly ip: string;
   readonly port: number;
-  readonly instances: Map<MissingInstance, InstanceList>;
+  readonly instances: Map<TrackedInstance, InstanceList>;
   timer: NodeJS.Timeout | undefined;
 }
 

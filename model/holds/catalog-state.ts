@@ -9,7 +9,7 @@ import { MARKERS_PREFIX, type MarkerOrigin } from '../services/hold-marker.ts';
 import { readInstance } from '../services/layout.ts';
 import { AddressIndex, formatAddress } from './address-index.ts';
 import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from './hold-records.ts';
-import { InstanceList, type MissingInstance } from './instance-list.ts';
+import { InstanceList } from './instance-list.ts';
 import { MarkerHorizon } from './marker-horizon.ts';
 import type { HoldPolicy } from './retention.ts';
 import { type InstanceChange, type Registration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
@@ -153,7 +153,7 @@ export class CatalogState {
     return [list, tracked];
   }
 
-  /** Treats a saved instance as one that the store has listed. Otherwise, it counts as removed if it has no marker. */
+  /** Treats a saved instance as one that the store has listed. Otherwise, it counts as deregistered if it has no marker. */
   confirm(tracked: TrackedInstance): void {
     tracked.confirm();
   }
@@ -166,7 +166,7 @@ export class CatalogState {
   }
 
   /** A refusal ends the hold. A timeout only hides the instance, because the network may be at fault. */
-  noteProbe(list: InstanceList, held: MissingInstance, result: ProbeResult): void {
+  noteProbe(list: InstanceList, held: TrackedInstance, result: ProbeResult): void {
     const wasHidden = held.isHidden;
     held.apply({ kind: 'probed', isOpen: result === 'open' });
     if (result === 'refused') this.release(list, held);
@@ -270,6 +270,6 @@ export class CatalogState {
 const isProtected = ({ mark, instance }: TrackedInstance): boolean =>
   mark !== undefined && mark.state !== 'retracted' && isUsable(instance);
 
-/** Whether the whole list had it before a restore, so that its record is not just a leftover in the backup. */
+/** Whether it was registered or held before a restore, so that its record is not just a leftover in the backup. */
 const isKnownAlive = (known: TrackedInstance | undefined): boolean =>
-  (known?.state.kind === 'registered' || known?.state.kind === 'held') && isUsable(known.instance);
+  known !== undefined && (!known.isMissing || known.isHeld) && isUsable(known.instance);

@@ -7,7 +7,6 @@ import * as retention from './retention.ts';
 import type { CatalogInstance, TrackedInstance } from './tracked-instance.ts';
 
 export type InstanceFilter = (instance: Instance) => boolean;
-export type MissingInstance = TrackedInstance;
 
 const ALL: InstanceFilter = () => true;
 
@@ -19,11 +18,11 @@ export class InstanceList {
   /** The instances that were serving before the current outage, by ID. Empty without one. */
   readonly baseline = new Map<string, Instance>();
   readonly #policy: retention.HoldPolicy;
-  readonly #missing = new Set<MissingInstance>();
+  readonly #missing = new Set<TrackedInstance>();
   /** When instances that cannot be held were lost, oldest first. */
   readonly #unholdable = new Map<Instance, number>();
-  #held: readonly MissingInstance[] = [];
-  #guarded: readonly MissingInstance[] = [];
+  #held: readonly TrackedInstance[] = [];
+  #guarded: readonly TrackedInstance[] = [];
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(name: string, prefix: string, policy: retention.HoldPolicy) {
@@ -33,7 +32,7 @@ export class InstanceList {
   }
 
   /** Includes reserves, and those that are hidden for now. Vacancies go to the latest expiry, then to the lowest ID. */
-  get held(): readonly MissingInstance[] {
+  get held(): readonly TrackedInstance[] {
     return this.#held;
   }
 
@@ -60,7 +59,7 @@ export class InstanceList {
   }
 
   /** The filter comes first, so an instance can be in the list for its tag or zone and not in the whole list. */
-  selectHeld(filter = ALL): MissingInstance[] {
+  selectHeld(filter = ALL): TrackedInstance[] {
     if (this.#held.length === 0) return [];
     const serving = this.#listServing().filter(filter);
     const visible = this.#held.filter(({ isHidden, instance }) => !isHidden && filter(instance));
@@ -72,7 +71,7 @@ export class InstanceList {
   }
 
   /** The held instances that are in the whole list, or in the list for one of their tags or their zone. */
-  listedHeld(): MissingInstance[] {
+  listedHeld(): TrackedInstance[] {
     const listed = new Set(this.selectHeld());
     const others = this.#held.filter((each) => !each.isHidden && !listed.has(each));
     for (const group of new Set(others.flatMap(({ instance }) => listServedGroups(instance)))) {
@@ -108,19 +107,19 @@ export class InstanceList {
    * Runs after every change and at every deadline. `arrived` are the instances that have only just become usable. Returns
    * those that were or still are missing.
    */
-  applyRules(facts: retention.ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): MissingInstance[] {
+  applyRules(facts: retention.ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): TrackedInstance[] {
     const missing = [...this.#missing];
     const hasLoss = this.#noteLosses(nowMs);
     const hasAged = this.#applyRetention(facts, nowMs);
     const holdable = [...this.#missing].filter((each) => retention.isHoldable(each, facts, this.#policy, nowMs));
     const expired = holdable.filter(({ state }) => state.kind !== 'agedReserve');
-    const hasExpiry = expired.some(({ isUndecided }) => isUndecided);
+    // Deregistrations never tip a balance, but the loss of an instance that cannot be held does.
+    const hasExpiry = hasLoss || expired.some(({ isUndecided }) => isUndecided);
     this.#updateBaseline(expired, arrived, hasAged);
     if (holdable.length > 0) {
       const serving = this.#listServing();
-      // Deregistrations never tip the balance, but the loss of an instance that cannot be held does.
-      if (hasExpiry || hasLoss) this.#applyMajority(expired, serving, nowMs);
-      this.#applyVacancies(holdable.filter(isInMajority), serving);
+      if (hasExpiry) this.#applyMajority(expired, serving, nowMs);
+      this.#applyVacancies(holdable.filter(isInMajority));
       this.#applyReserves(holdable.filter(isInMinority), serving, hasExpiry, nowMs);
     }
     this.#held = holdable.filter((each) => each.isHeld && this.has(each)).sort(compareByExpiry);
@@ -146,7 +145,7 @@ export class InstanceList {
 
   /** Returns whether an instance of a minority has stopped counting as a recent expiry. */
   #applyRetention(facts: retention.ListFacts, nowMs: number): boolean {
-    const isOver = (each: MissingInstance): boolean => nowMs >= retention.keptUntilMs(each, facts, this.#policy);
+    const isOver = (each: TrackedInstance): boolean => nowMs >= retention.keptUntilMs(each, facts, this.#policy);
     const over = [...this.#missing].filter(isOver);
     const hasAged = over.some(({ state }) => state.kind === 'removed' || state.kind === 'recentReserve');
     for (const each of over) {
@@ -157,7 +156,7 @@ export class InstanceList {
   }
 
   /** The baseline is taken at the first expiry, and again when one ages. It is never retaken while a majority is held. */
-  #updateBaseline(expired: readonly MissingInstance[], arrived: ReadonlySet<TrackedInstance>, hasAged: boolean): void {
+  #updateBaseline(expired: readonly TrackedInstance[], arrived: ReadonlySet<TrackedInstance>, hasAged: boolean): void {
     if (expired.length === 0) this.baseline.clear();
     else if (expired.every(({ isUndecided }) => isUndecided) || (hasAged && !expired.some(isInMajority))) {
       this.baseline.clear();
@@ -170,7 +169,7 @@ export class InstanceList {
     if (!this.baseline.has(instance.id)) this.baseline.set(instance.id, instance);
   }
 
-  #applyMajority(expired: readonly MissingInstance[], serving: readonly Instance[], nowMs: number): void {
+  #applyMajority(expired: readonly TrackedInstance[], serving: readonly Instance[], nowMs: number): void {
     const isMajority = rules.isMajority(expired.length, this.baseline.size, serving.length);
     if (isMajority && !expired.some(isInMajority)) {
       for (const instance of rules.findUnholdable(this.#unholdable, expired)) this.#count(instance);
@@ -179,16 +178,21 @@ export class InstanceList {
     for (const each of expired) each.apply({ kind, nowMs, needsProbe: this.needsProbe(each) });
   }
 
-  #applyVacancies(held: readonly MissingInstance[], serving: readonly Instance[]): void {
+  /** A release is final, so it waits for the `json` record of a new instance, which may show that it has weight 0. */
+  #applyVacancies(held: readonly TrackedInstance[]): void {
     if (held.length === 0) return;
+    const serving = this.#listServing(held.some(hasDetails) ? hasDetails : undefined);
     for (const each of rules.findDisplaced(held, [...this.baseline.values()], serving)) this.release(each);
   }
 
-  #applyReserves(minority: MissingInstance[], serving: readonly Instance[], hasExpiry: boolean, nowMs: number): void {
+  /** An unneeded reserve has been replaced and is released, unless the release of others may have ended the shortage. */
+  #applyReserves(minority: TrackedInstance[], serving: readonly Instance[], hasExpiry: boolean, nowMs: number): void {
     if (minority.length === 0) return;
     const needed = rules.findNeeded(minority, serving, hasExpiry);
+    const hasRelease = this.#held.some((each) => !this.has(each));
     for (const each of minority) {
       if (needed.has(each)) each.apply({ kind: 'shortage', nowMs, needsProbe: this.needsProbe(each) });
+      else if (each.state.kind === 'recentReserve' && hasRelease) each.apply({ kind: 'unneeded' });
       else if (each.isReserve) this.release(each);
     }
   }
@@ -200,12 +204,14 @@ export class InstanceList {
     return dueMs;
   }
 
-  #listServing(): Instance[] {
-    return [...this.instances.values()].filter(({ isServing }) => isServing).map(({ instance }) => instance);
+  #listServing(test?: (tracked: TrackedInstance) => boolean): Instance[] {
+    const serving = [...this.instances.values()].filter((each) => each.isServing && (test?.(each) ?? true));
+    return serving.map(({ instance }) => instance);
   }
 }
 
-const isInMajority = ({ state }: MissingInstance): boolean => state.kind === 'held';
-const isInMinority = ({ state, isReserve }: MissingInstance): boolean => state.kind === 'removed' || isReserve;
-const compareByExpiry = (a: MissingInstance, b: MissingInstance): number =>
+const hasDetails = ({ record }: TrackedInstance): boolean => record.layout === 'json';
+const isInMajority = ({ state }: TrackedInstance): boolean => state.kind === 'held';
+const isInMinority = ({ state, isReserve }: TrackedInstance): boolean => state.kind === 'removed' || isReserve;
+const compareByExpiry = (a: TrackedInstance, b: TrackedInstance): number =>
   b.missingSinceMs - a.missingSinceMs || (a.instance.id < b.instance.id ? -1 : 1);

@@ -5,6 +5,7 @@
  * therefore *holds* expired instances, which means that it keeps listing them, if they are most of a service, tag or zone.
  * It tells expiry from deregistration by the instance's marker (mark.ts), and probes held addresses over TCP.
  *
+ *                                                           <--unneeded--
  *   registered --missing--> undecided --minority--> removed --shortage--> recentReserve --aged--> agedReserve
  *                               |                      |                       |
  *                               +----------------------+-----------------------+----majority----> held
@@ -15,20 +16,23 @@
  * - its time is over, or it turns out to be deregistered, drained or otherwise ruled out (retention.ts);
  * - another instance takes its address (address-index.ts);
  * - a probe is refused (`CatalogState.noteProbe`);
- * - it is `held` and all its groups are full again, or is a reserve and no group needs it (list-rules.ts).
+ * - it is `held` and all its groups are full again, or is a reserve and no group needs it (list-rules.ts). A
+ *   `recentReserve` that is unneeded because others were released goes back to `removed` instead.
  *
  * Invariants:
  *
  * 1. A registered instance is always in its list, whatever its health. Held instances are added, and displace nothing.
- * 2. An instance leaves `undecided` only if it was healthy and has a marker. Keys and markers arrive on separate watches,
- *    so the marker may come after the expiry, and its deletion after the hold has begun.
+ * 2. An instance is put to the majority rule only if it was healthy, has a marker, and has a TCP port or is exempt from
+ *    probes. Keys and markers arrive on separate watches, so the marker may come after the expiry, and its deletion after
+ *    the hold has begun.
  * 3. While an instance is missing, its state only moves along the arrows, and `sinceMs` never changes. Every deadline
  *    counts from `sinceMs`, so nothing extends a hold.
  * 4. A `removed` instance returns only after a successful probe, unless it left a moment ago or is exempt from probes.
  * 5. Being held is not the same as being listed. `InstanceList.selectHeld` decides that for each filter.
  *
  * Example, with `*` for held: of `a b c d`, `a` and `b` expire, which leaves `c d`. When `c` expires 30 s later, all three
- * are held: the list is `c* d`, and `a* b* c* d` after the probes. A new `x` takes one place, giving `a* c* d x`.
+ * are held: the list is `d c*`, and `d c* a* b*` after the probes. A new `x` gives `d x c* a*`; `b` is still held, and
+ * returns if `x` leaves. All three are released once four instances are serving.
  */
 
 /** Expiries this close together are treated as if they had arrived in one batch. */
@@ -74,6 +78,8 @@ export type InstanceEvent =
   | { readonly kind: 'missing'; readonly nowMs: number }
   /** Its time in the current state is over. */
   | { readonly kind: 'aged' }
+  /** Other missing instances have been released, and none of its groups has a shortage any longer. */
+  | { readonly kind: 'unneeded' }
   | { readonly kind: 'probed'; readonly isOpen: boolean };
 
 export const REGISTERED: InstanceState = { kind: 'registered' };
@@ -93,6 +99,8 @@ export function transition(state: InstanceState, event: InstanceEvent): Instance
       return state.kind === 'recentReserve' ? { ...state, kind: 'held' } : state;
     case 'shortage':
       return state.kind === 'removed' ? relist('recentReserve', state, event) : state;
+    case 'unneeded':
+      return state.kind === 'recentReserve' ? { kind: 'removed', sinceMs: state.sinceMs } : state;
     case 'aged':
       return state.kind === 'recentReserve' ? { ...state, kind: 'agedReserve' } : state;
     case 'probed':

@@ -18,7 +18,10 @@ type Missing = readonly TrackedInstance[];
 
 // Majority: a few expiries mean that hosts have died, but most of a service expiring points to the network or the store.
 
-/** Exactly half is a minority. `expired` counts the instances that are held, and the holdable ones of the last minute. */
+/**
+ * More than half of the baseline, or more than are still serving, as others may have failed or been drained. `expired`
+ * counts the instances that are held, and the holdable ones of the last minute.
+ */
 export function isMajority(expired: number, baseline: number, serving: number): boolean {
   return 2 * expired > baseline || expired > serving;
 }
@@ -36,8 +39,8 @@ export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired:
 
 /** The held instances for which none of their groups has room. They are released. */
 export function findDisplaced(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
-  const [sizes, filled] = [countGroups(baseline.flatMap(listGroups)), countGroups(serving.flatMap(listGroups))];
-  return held.filter(({ instance }) => !listGroups(instance).some((group) => hasRoom(group, sizes, filled)));
+  const [sizes, filled] = [countPlaces(baseline), countPlaces(serving)];
+  return held.filter(({ instance }) => !listGroups(instance).some((group) => hasRoom(instance, group, sizes, filled)));
 }
 
 /**
@@ -46,18 +49,28 @@ export function findDisplaced(held: Missing, baseline: Instances, serving: Insta
  * new instances may replace those of another zone.
  */
 export function fillVacancies(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
-  const [sizes, filled] = [countGroups(baseline.flatMap(listGroups)), countGroups(serving.flatMap(listGroups))];
+  const [sizes, filled] = [countPlaces(baseline), countPlaces(serving)];
   return held.filter(({ instance }) => {
-    const groups = listGroups(instance);
-    const fits = groups.every((group) => isZone(group) || hasRoom(group, sizes, filled));
-    if (fits) countGroups(groups, filled);
+    const fits = listGroups(instance).every((group) => isZone(group) || hasRoom(instance, group, sizes, filled));
+    if (fits) countPlaces([instance], filled);
     return fits;
   });
 }
 
-/** An instance can have joined a group since the baseline was taken, so every group has room for one. */
-function hasRoom(group: Group, sizes: ReadonlyMap<Group, number>, filled: ReadonlyMap<Group, number>): boolean {
-  return (filled.get(group) ?? 0) < (sizes.get(group) ?? 1);
+/** Instances by group: all of them, and those that receive traffic. */
+type Places = Readonly<Record<'all' | 'weighted', Map<Group, number>>>;
+
+function countPlaces(instances: Instances, places?: Places): Places {
+  return {
+    all: countGroups(instances.flatMap(listGroups), places?.all),
+    weighted: countGroups(instances.flatMap(listServedGroups), places?.weighted),
+  };
+}
+
+/** Weight 0 cannot replace an instance that gets traffic. A group that is newer than the baseline has room for one. */
+function hasRoom({ weight }: Instance, group: Group, sizes: Places, filled: Places): boolean {
+  const kind = weight === 0 ? 'all' : 'weighted';
+  return (filled[kind].get(group) ?? 0) < (sizes[kind].get(group) ?? 1);
 }
 
 // Reserves: a minority can be most of a tag or zone, or all that remains when the rest is drained. Weight 0 does not count.

@@ -10,12 +10,12 @@ export interface HoldPolicy {
   readonly maxMs: number;
   /** Whether held instances must accept connections. */
   readonly isProbing: boolean;
-  /** How long the guard keeps instances whose removal cannot be told from expiry, usually a minute. */
+  /** How long the guard keeps instances whose deregistration cannot be told from expiry, usually a minute. */
   readonly guardMs: number;
 }
 
 export interface ListFacts {
-  /** False if the reader cannot read the markers or overrides, and so could hold an instance that was removed. */
+  /** False if the reader cannot read the markers or overrides, and so could hold a deregistered or drained instance. */
   readonly isInformed: boolean;
   isDrained(id: string): boolean;
 }

@@ -33,7 +33,7 @@ export interface Registration extends InstanceRecord, StoredValue {
 export interface CatalogInstance extends Instance {
   readonly created: number;
   readonly modified: number;
-  /** It is no longer registered, and stays listed for outage protection. */
+  /** It is no longer registered, and stays listed: in a majority, as a reserve, or by the guard. */
   readonly held?: true;
 }
 
@@ -152,10 +152,12 @@ export class TrackedInstance {
     return this.#unproven !== undefined;
   }
 
+  /** Registered, healthy and not drained, whatever its weight. */
   get isServing(): boolean {
     return !this.isMissing && isUsable(this.instance) && !this.isUnproven;
   }
 
+  /** Whether its address was taken in the two minutes before `atMs`, or at any time since. */
   isSuperseded(atMs: number): boolean {
     return this.#supersededMs > atMs - SUPERSEDED_MS;
   }

@@ -225,6 +225,11 @@ describe('expired instances', () => {
     expect([reader.list(), reader.list('primary')]).toEqual(['b', 'b']);
   });
 
+  it('are not displaced by instances with weight 0, which would leave nothing to send traffic to', () => {
+    const reader = new Reader('ab').expire('ab').register('x', { weight: 0 }).register('y', { weight: 0 });
+    expect([reader.list(), reader.register('z').list()]).toEqual(['a* b* x y', 'a* x y z']);
+  });
+
   it('count toward the size of a list even with weight 0', () => {
     const reader = new Reader('a').register('b', { weight: 0 }).expire('ab');
     expect([reader.list(), reader.register('x', { weight: 0 }).list()]).toEqual(['a* b*', 'a* x']);
@@ -332,6 +337,19 @@ describe('a minority of expired instances', () => {
     expect(reader.remove('x').probe('a', 'open').list('primary')).toBe('');
   });
 
+  it('is held for its tag if an instance that cannot be held is the last of that tag to expire', () => {
+    const reader = new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'], fixedMs: 0 });
+    expect(reader.expire('a').wait(2_000).expire('b').probe('a', 'open').list('blue')).toBe('a*');
+  });
+
+  it('still counts toward a majority within the minute if it was a reserve in between', () => {
+    const reader = new Reader('cd');
+    for (const id of 'abe') reader.register(id, { zone: 'x' });
+    expect(reader.expire('ab').zone('x')).toBe('a* b* e');
+    expect(reader.wait(1).probe('b', 'refused').zone('x')).toBe('e');
+    expect(reader.wait(2_000).expire('cd').probe('a', 'open').list()).toBe('a* c* d* e');
+  });
+
   it('is held if the others have weight 0', () => {
     expect(new Reader('a').register('b', { weight: 0 }).expire('a').list()).toBe('a* b');
   });
@@ -416,6 +434,12 @@ describe('after a restore or rebuild', () => {
         .map(({ state }) => state);
     expect([reader.list(), states()]).toEqual(['a*', ['up']]);
     expect([reader.probe('a', 'refused').list(), states()]).toEqual(['a', ['failing']]);
+  });
+
+  it('a reserve that the backup registers again is still held when it expires', () => {
+    const reader = new Reader('bc').register('a', { zone: 'x' }).wait(RESET_WINDOW_MS).expire('a');
+    reader.registerUnmarked('a', { zone: 'x', isReset: true }).expire('a');
+    expect(reader.zone('x')).toBe('a*');
   });
 
   it('an older revision of a key shows a restore that the mirror has missed', () => {
