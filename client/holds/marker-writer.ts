@@ -51,6 +51,8 @@ export class MarkerWriter {
   readonly #stored = new Map<string, Written | undefined>();
   /** The markers among those keys, and the names of their instances. */
   readonly #markerNames = new Map<string, string>();
+  /** The markers that were deleted since the writer record was written. A restore of only those leaves it unchanged. */
+  readonly #retracted = new Set<string>();
   #lease: KeptLease | undefined;
   /** The writer record is rewritten after every change, so its revision shows whether the store still has them all. */
   #recordRevision = 0;
@@ -106,6 +108,7 @@ export class MarkerWriter {
     for (const key of keys) {
       this.#stored.delete(key);
       this.#markerNames.delete(key);
+      this.#retracted.add(key);
     }
   }
 
@@ -195,10 +198,10 @@ export class MarkerWriter {
     const { id } = this.#lease;
     const recordKey = this.#recordKey(this.#lease);
     const claimed = changed.map(([key]) => key).filter((key) => key.startsWith(ADDRESSES_PREFIX));
-    const [record, ...addresses] = await readInBatches(this.#client, [recordKey, ...claimed], options);
-    if (this.#isOutdated(record)) return false;
+    const [record, ...found] = await readInBatches(this.#client, [recordKey, ...claimed, ...this.#retracted], options);
+    if (this.#isOutdated(record) || found.slice(claimed.length).some((marker) => marker?.lease === id)) return false;
 
-    await this.#claim(addresses, options);
+    await this.#claim(found.slice(0, claimed.length), options);
     // Both stay in order if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
     const written = changed.map(([key, content]): [string, Written] => {
@@ -210,6 +213,7 @@ export class MarkerWriter {
     this.#isRecordDue = true;
     for (const [key, content] of changed) {
       this.#stored.set(key, undefined);
+      this.#retracted.delete(key);
       if (typeof content !== 'string') this.#markerNames.set(key, content.name);
     }
     try {
@@ -233,6 +237,7 @@ export class MarkerWriter {
     }
     for (const key of vacated) this.#stored.delete(key);
     for (const [key, each] of written) this.#stored.set(key, each);
+    this.#retracted.clear();
     this.#isRecordDue = false;
     return true;
   }
@@ -262,6 +267,7 @@ export class MarkerWriter {
     this.#lease = undefined;
     this.#stored.clear();
     this.#markerNames.clear();
+    this.#retracted.clear();
     this.#recordRevision = 0;
     this.#isRecordDue = true;
     // A second process with the same name has revoked the lease. To do the same would start an endless exchange.
