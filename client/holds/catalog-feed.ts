@@ -61,6 +61,8 @@ export interface FeedParts {
   onLost?(tracked: TrackedInstance): void;
 }
 
+const PENDING_RETRY_MS = 3_000;
+
 export const ROOTS = { address: `${DEFAULT_PREFIXES.address}/`, json: `${DEFAULT_PREFIXES.json}/` } as const;
 
 export const formatDirectory = (root: string, name: string): string =>
@@ -127,7 +129,8 @@ export class CatalogFeed {
     const onDenied = (): number => {
       this.#deny(layout, 'denied');
       onAnswer?.();
-      return DENIED_RETRY_MS;
+      // Keeps pace with a required layout that is retried at short intervals, as both may be granted together.
+      return this.isAnswered || this.#parts.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
     };
     const toleratesDenial = layout.isOptional || this.#parts.onDenied !== undefined;
     const options = { ...mirrorOptions, signal, source: layout, onError, ...(toleratesDenial && { onDenied }) };
@@ -155,8 +158,10 @@ export class CatalogFeed {
     const { reader, onDenied } = this.#parts;
     layout.access = access;
     cancelRereads(layout);
-    for (const [key] of this.#instancesIn(layout)) {
-      if ((access === 'denied' && layout.isOptional) || layout.tombstones.has(formatKey(key))) reader.state.delete(key);
+    for (const [key, { records, instance }] of this.#instancesIn(layout)) {
+      // The record that another layout has deleted may be back, and then this one still has the details.
+      const isOutdated = layout.tombstones.has(formatKey(key)) && (records.length === 1 || instance.state !== 'up');
+      if (isOutdated || (access === 'denied' && layout.isOptional)) reader.state.delete(key);
     }
     layout.tombstones.clear();
     if (access === 'denied' && !layout.isOptional) onDenied?.(formatDirectory(layout.root, this.name));

@@ -263,6 +263,23 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['ABD', 'BD', 'BDc', 'BCD']);
   });
 
+  it('keeps the details of an instance whose address was deleted and restored before a revocation', async () => {
+    // With a marker, it would keep its details for a grace period in any case.
+    await putDocument('a');
+    await putAddress('a');
+    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    await shows('A');
+    await remove(ADDRESS, 'a');
+    await putAddress('a');
+    await putAddress('b');
+    await shows('Ab');
+    await revoke(JSON_LAYOUT);
+    await isRejected();
+    await putAddress('c');
+    await shows('Abc');
+    expect(lists).toEqual(['A', 'Ab', 'Abc']);
+  });
+
   it('keeps its list when both layouts are revoked', async () => {
     await register('a');
     const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
@@ -275,11 +292,21 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['A', 'AB']);
   });
 
-  it.runIf(output !== 'resolve')('lists the addresses without permission on the documents', async () => {
+  if (output === 'resolve') return;
+  it('lists the addresses without permission on the documents', async () => {
     await register('a');
     const { shows, opening } = read(await connectWith(ADDRESS));
     await shows('a');
     expect((await opening)()).toMatchObject({ state: 'current' });
+  });
+
+  if (output !== 'agent') return;
+  it('has the details soon after the addresses if both were denied at startup', async () => {
+    await register('a');
+    const { shows, isRejected } = read(await connectWith());
+    await isRejected();
+    for (const prefix of [JSON_LAYOUT, ADDRESS]) await grant(prefix);
+    await shows('A');
   });
 });
 
