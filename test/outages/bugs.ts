@@ -1,4 +1,7 @@
-/** Bugs that are planted in the compiled product at load time, to prove that the checks find them. */
+/**
+ * Bugs that are planted in the compiled product at load time, to prove that the checks find them. Each mechanism of outage
+ * protection has one that disables it.
+ */
 import { ROLLOUT_BUGS } from './rollouts/bugs.ts';
 import type { Bug } from './task.ts';
 
@@ -30,6 +33,32 @@ const OUTAGE_BUGS: readonly Bug[] = [
     checker: 'removal',
   },
   {
+    name: 'holds-unmarked',
+    patches: [{ file: 'model/holds/retention', find: 'mark === undefined || ', replace: '' }],
+    faults: ['partitionHosts'],
+    checker: 'leased-keys',
+  },
+  {
+    name: 'holds-drained',
+    patches: [{ file: 'model/holds/retention', find: 'facts.isDrained(instance.id)', replace: 'false' }],
+    faults: ['partitionHosts', 'drainInstances'],
+    checker: 'removal',
+  },
+  {
+    name: 'holds-uninformed',
+    patches: [{ file: 'model/holds/retention', find: '!facts.isInformed || ', replace: '' }],
+    faults: ['denyReaders', 'deregisterInstances'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
+    name: 'ignores-fixed-hold',
+    patches: [{ file: 'model/holds/retention', find: 'mark?.fixedMs ?? maxMs', replace: 'maxMs' }],
+    faults: ['partitionHosts'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
     name: 'keeps-refused',
     patches: [
       {
@@ -42,9 +71,214 @@ const OUTAGE_BUGS: readonly Bug[] = [
     checker: 'removal',
   },
   {
-    name: 'holds-unmarked',
-    patches: [{ file: 'model/holds/retention', find: 'mark === undefined || ', replace: '' }],
+    name: 'shows-unreachable',
+    patches: [{ file: 'model/holds/instance-state', find: 'isHidden: !event.isOpen', replace: 'isHidden: false' }],
+    faults: ['killHosts'],
+    checker: 'removal',
+  },
+  {
+    name: 'relists-without-probe',
+    patches: [{ file: 'model/holds/instance-state', find: 'needsProbe && nowMs', replace: 'false && nowMs' }],
+    faults: ['killHosts', 'partitionHosts'],
+    checker: 'removal',
+  },
+  {
+    name: 'no-reserves',
+    patches: [{ file: 'model/holds/list-rules', find: 'new Set(minority.filter(isNeeded))', replace: 'new Set()' }],
+    faults: ['partitionHosts', 'drainInstances'],
+    checker: 'availability',
+  },
+  {
+    name: 'no-tag-reserves',
+    patches: [
+      {
+        file: 'model/holds/list-rules',
+        find: 'group === WHOLE_SERVICE || hasExpiry || isReserve',
+        replace: 'group === WHOLE_SERVICE || (isZone(group) && (hasExpiry || isReserve))',
+      },
+    ],
     faults: ['partitionHosts'],
+    checker: 'availability',
+  },
+  {
+    name: 'no-zone-reserves',
+    patches: [
+      {
+        file: 'model/holds/list-rules',
+        find: 'group === WHOLE_SERVICE || hasExpiry || isReserve',
+        replace: 'group === WHOLE_SERVICE || (!isZone(group) && (hasExpiry || isReserve))',
+      },
+    ],
+    faults: ['partitionHosts'],
+    checker: 'availability',
+    isRare: true,
+  },
+  {
+    name: 'no-vacancies',
+    patches: [{ file: 'model/holds/list-rules', find: '(sizes[kind].get(group) ?? 1)', replace: 'Infinity' }],
+    faults: ['replaceHosts'],
+    checker: 'surplus',
+  },
+  {
+    name: 'keeps-replaced',
+    patches: [
+      {
+        file: 'model/holds/instance-list',
+        find: 'rules.findDisplaced(held, [...this.baseline.values()], serving)',
+        replace: '[]',
+      },
+    ],
+    faults: ['replaceHosts'],
+    checker: 'surplus',
+  },
+  {
+    name: 'standby-displaces',
+    patches: [{ file: 'model/holds/list-rules', find: "weight === 0 ? 'all' : 'weighted'", replace: "'all'" }],
+    faults: ['replaceHosts'],
+    checker: 'availability',
+  },
+  {
+    name: 'forgets-unholdable',
+    patches: [
+      { file: 'model/holds/instance-list', find: 'rules.findUnholdable(this.#unholdable, expired)', replace: '[]' },
+    ],
+    faults: ['partitionEachHost'],
+    checker: 'availability',
+    isRare: true,
+  },
+  {
+    name: 'no-guard',
+    patches: [{ file: 'model/holds/list-rules', find: 'undecided > usable &&', replace: 'false &&' }],
+    faults: ['partitionHosts'],
+    checker: 'leased-keys',
+  },
+  {
+    name: 'no-address-claims',
+    patches: [
+      {
+        file: 'client/holds/marker-writer',
+        find: 'await evictMarkers(this.#client, evictions, options);',
+        replace: '',
+      },
+    ],
+    faults: ['reuseAddresses'],
+    checker: 'removal',
+  },
+  {
+    name: 'no-sentinel',
+    patches: [
+      { file: 'client/holds/marker-writer', find: 'this.#lease && this.#recordRevision > 0', replace: 'false' },
+    ],
+    faults: ['deletePrefix', 'partitionHosts'],
+    checker: 'availability',
+    isRare: true,
+  },
+  {
+    name: 'never-supersedes',
+    patches: [{ file: 'model/holds/catalog-state', find: '!isReset && isNewAddress', replace: 'false' }],
+    faults: ['reuseAddresses'],
+    checker: 'removal',
+  },
+  {
+    name: 'holds-duplicates',
+    patches: [{ file: 'model/holds/catalog-state', find: 'duplicate.supersede(nowMs)', replace: '' }],
+    faults: ['renameHosts', 'drainInstances'],
+    checker: 'removal',
+  },
+  {
+    name: 'no-unproven',
+    patches: [{ file: 'model/holds/catalog-state', find: 'isReset && !isKnownAlive(known)', replace: 'false' }],
+    faults: ['restoreRemoval'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
+    name: 'no-marker-horizon',
+    patches: [{ file: 'model/holds/catalog-state', find: 'this.horizon.read(nowMs)', replace: 'Infinity' }],
+    faults: ['scaleUpInRebuild'],
+    checker: 'availability',
+    isRare: true,
+  },
+  {
+    name: 'no-doubted',
+    patches: [{ file: 'model/holds/catalog-state', find: '&& isProtected(known)', replace: '&& false' }],
+    faults: ['restoreRemoval'],
+    checker: 'availability',
+    isRare: true,
+  },
+  {
+    name: 'retracts-lost-markers',
+    patches: [
+      { file: 'model/holds/catalog-state', find: "setMarkState('lost')", replace: "setMarkState('retracted')" },
+    ],
+    faults: ['rebuildStore', 'partitionHosts'],
+    checker: 'availability',
+  },
+  {
+    name: 'keeps-lost-markers',
+    patches: [{ file: 'client/holds/lost-markers', find: 'deleted.length > 0', replace: 'false' }],
+    faults: ['restartReaders', 'deregisterInstances'],
+    checker: 'removal',
+  },
+  {
+    name: 'ignores-forget',
+    patches: [{ file: 'model/holds/mark', find: 'forgottenAt > mark.forgottenAt', replace: 'false' }],
+    faults: ['rebuildStore', 'killAgents', 'forgetService'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
+    name: 'no-details-grace',
+    patches: [{ file: 'model/holds/tracked-instance', find: 'nowMs < this.#detailsUntilMs', replace: 'false' }],
+    faults: ['partitionHosts', 'lagWatches'],
+    checker: 'availability',
+  },
+  {
+    name: 'no-tombstones',
+    patches: [{ file: 'client/holds/catalog-feed', find: 'other.revision < revision', replace: 'false' }],
+    faults: ['retireInstances', 'lagWatches'],
+    checker: 'removal',
+  },
+  {
+    name: 'writer-ignores-restore',
+    patches: [
+      {
+        file: 'client/holds/marker-writer',
+        find: '(record?.mod_revision ?? 0) < this.#recordRevision',
+        replace: 'false',
+      },
+    ],
+    faults: ['restoreRemoval'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
+    name: 'keeps-inherited-markers',
+    patches: [
+      { file: 'client/holds/marker-writer', find: '!usable.has(key.slice(MARKERS_PREFIX.length))', replace: 'false' },
+    ],
+    faults: ['fillStore', 'restartReplicas', 'restartAgents', 'deregisterInstances'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
+    name: 'no-sweep',
+    patches: [
+      { file: 'client/holds/marker-writer', find: 'this.#sinceMs === 0 && this.#isSweepDue', replace: 'false' },
+    ],
+    faults: ['killAgents', 'deregisterInstances'],
+    checker: 'removal',
+  },
+  {
+    name: 'no-retention',
+    patches: [
+      {
+        file: 'confd/keys/retained-keys',
+        find: 'retainAfterReset(missing) {',
+        replace: 'retainAfterReset(missing) { return;',
+      },
+    ],
+    faults: ['rebuildStore'],
     checker: 'leased-keys',
   },
   {

@@ -1,11 +1,12 @@
 /** Runs the outage simulator as a user does. Seeds are deterministic, so a failure can be replayed with `--seed`. */
 import { execFile } from 'node:child_process';
-import { copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { copyFile, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { patched } from '../sim/patch-loader.ts';
 import { byTier } from '../support/tier.ts';
 import { BUGS } from './bugs.ts';
 
@@ -33,9 +34,10 @@ function simulate(...args: string[]): Promise<{ code: unknown; output: string }>
   });
 }
 
-describe('the outage simulator', () => {
+describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
   it('finds no violation in the first seeds', async () => {
-    expect(await simulate('--seeds', '10')).toEqual({ code: 0, output: '10 passed, 0 failed\n' });
+    const seeds = byTier({ quick: 2, ci: 8, soak: 300 });
+    expect(await simulate('--seeds', String(seeds))).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
   it('finds no violation in the first seeds of rollouts', async () => {
@@ -54,8 +56,16 @@ describe('the outage simulator', () => {
     expect((await count(10 * size)) / (await count(size))).toBeLessThanOrEqual(12);
   });
 
-  it.each(BUGS)('finds the bug $name with the check $checker', async ({ name, checker }) => {
-    const { code, output } = await simulate('--bug', name, '--seeds', '12');
+  it('can plant every bug', async () => {
+    for (const patch of BUGS.flatMap(({ patches }) => patches)) {
+      const text = await readFile(join(folder, `${patch.file}.js`), 'utf8');
+      expect(patched(text, patch)).not.toBe(text);
+    }
+  });
+
+  const bugs = byTier({ ci: BUGS.filter(({ isRare }) => !isRare), soak: BUGS });
+  it.each(bugs)('finds the bug $name with the check $checker', async ({ name, checker }) => {
+    const { code, output } = await simulate('--bug', name, '--seeds', '50');
     expect(output).toMatch(new RegExp(`^seed \\d+ failed at [\\d.]+ s, ${checker}: `));
     expect(code).toBe(1);
   });

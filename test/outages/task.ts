@@ -31,4 +31,6 @@ export interface Bug {
   readonly faults: readonly string[];
   /** The check that must find it. */
   readonly checker: string;
+  /** It takes several seeds, so only the soak tier looks for it. */
+  readonly isRare?: boolean;
 }

@@ -32,6 +32,8 @@ async function runSeed(task: Task): Promise<Outcome> {
   const journal = new Journal();
   let failure: Outcome['failure'];
   resetPlatform(seed);
+  // Every timeout and failed check creates an error.
+  Error.stackTraceLimit = trace ? 10 : 0;
   try {
     // The operator works on the store's host, which no partition separates from the store.
     await simulate(STORE_HOST, () => run(new Prng(seed), task, journal));

@@ -15,13 +15,21 @@ export const PROBE_MS = 10_000;
 export const MOMENT_MS = 3_000;
 /** Expiries this close together count as one. The design says one minute. */
 export const WINDOW_MS = 58_000;
+/** The leases of agents that are cut off together expire within this time. */
+export const TOGETHER_MS = TTL_MS / 3 + 1_000;
 /** A usable instance is listed. Flap damping takes up to 30 s of this. */
 export const READMISSION_MS = 35_000;
 /** A reader that cannot use the store reports that it is stale. */
 export const STALE_MS = 13_000;
 /** A restarted reader has a list, from the store or from its disk. */
 export const START_MS = 10_000;
-/** `resolve` drops an instance without a marker. */
+/** A reader trusts a key that a restore has brought back. */
+export const UNPROVEN_MS = 150_000;
+/** A reader does not hold an instance whose address another has registered. */
+export const SUPERSEDED_MS = 120_000;
+/** An agent retries a write that the store has rejected. */
+export const VERIFY_MS = 35_000;
+/** An output drops an instance without a marker. */
 export const GUARD_MS = 60_000;
-/** The renderer drops a leased key that a restore or rebuild has lost. */
-export const RETENTION_MS = 30_000;
+/** A renderer keeps a leased key that a restore or rebuild has lost at least this long, if its lease has not ended. */
+export const RETENTION_MS = 5_000;

@@ -1,91 +1,107 @@
 /** Runs all checks on every list: whenever the list or the truth changes, and as time passes. */
 import type { Fleet } from '../system/fleet.ts';
-import { type Reader, SERVICES } from '../system/reader.ts';
+import type { Instance } from '../system/instance.ts';
 import { Availability } from './availability.ts';
 import { checkExact, checkListed } from './convergence.ts';
 import { checkFreshness } from './freshness.ts';
 import { LeasedKeys } from './leased-keys.ts';
 import { checkRemovals } from './removal.ts';
 import { Stopwatch } from './stopwatch.ts';
+import { Surplus } from './surplus.ts';
 import { InstanceTruth } from './truth.ts';
-import type { View } from './view.ts';
+import { listViews, type View } from './view.ts';
 
 const INTERVAL_MS = 250;
 
 interface List {
-  readonly reader: Reader;
-  readonly name: string;
-  readonly instances: readonly InstanceTruth[];
-  readonly connected: Stopwatch;
+  readonly view: View;
   readonly cutOff: Stopwatch;
   readonly availability: Availability;
+  readonly surplus: Surplus;
 }
 
 export class Checker {
   readonly truths: readonly InstanceTruth[];
   readonly #fleet: Fleet;
-  readonly #lists: readonly List[];
+  readonly #lists: List[] = [];
   readonly #leasedKeys = new LeasedKeys();
   /** The time since keys were deleted by accident. */
   readonly #calm = new Stopwatch();
 
   constructor(fleet: Fleet) {
     this.#fleet = fleet;
-    this.truths = fleet.hosts.flatMap((host) => host.instances.map((instance) => new InstanceTruth(instance, host)));
-    this.#lists = fleet.readers.flatMap((reader) =>
-      [...SERVICES, ...(reader.name === 'renderer' ? ['lock'] : [])].map((name) => ({
-        reader,
-        name,
-        instances: this.truths.filter(({ instance }) => instance.name === name),
-        connected: new Stopwatch(),
-        cutOff: new Stopwatch(),
-        availability: new Availability(),
-      })),
+    this.truths = fleet.registrars.flatMap((each) =>
+      each.instances.map((instance) => new InstanceTruth(instance, each)),
     );
   }
 
   start(): void {
-    // Outside of the product's call stack, where a violation could be caught.
-    for (const reader of this.#fleet.readers) reader.onChange = () => process.nextTick(() => this.check());
+    for (const reader of this.#fleet.readers) {
+      for (const answer of reader.answers) {
+        const lists = listViews(reader, answer, this.truths).map((view) => ({
+          view,
+          cutOff: new Stopwatch(),
+          availability: new Availability(view),
+          surplus: new Surplus(view),
+        }));
+        this.#lists.push(...lists);
+        // Outside of the product's call stack, where a violation could be caught.
+        answer.onChange = () => process.nextTick(() => this.#check(lists));
+      }
+    }
     setInterval(() => this.check(), INTERVAL_MS);
   }
 
+  findTruth(instance: Instance): InstanceTruth {
+    return this.truths.find((truth) => truth.instance === instance)!;
+  }
+
   check(): void {
-    const fleet = this.#fleet;
-    for (const truth of this.truths) truth.update(fleet);
-    this.#leasedKeys.update(fleet.store);
-    this.#calm.update(true);
-    for (const list of this.#lists) {
-      const hasStore = fleet.canUseStore(list.reader.ip);
-      list.connected.update(hasStore && list.reader.startedMs !== undefined);
-      const view = toView(list);
-      list.availability.check(view);
-      checkRemovals(view);
-      checkListed(view, this.#calm.ms);
-      checkFreshness(view, list.cutOff.update(!hasStore).ms);
-      this.#leasedKeys.check(view);
-    }
+    this.#check(this.#lists);
   }
 
   checkEnd(): void {
-    for (const list of this.#lists) checkExact(toView(list));
+    for (const { view } of this.#lists) checkExact(view);
   }
 
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   noteRollback(backupMs: number | undefined): void {
     for (const truth of this.truths) truth.rollBack(backupMs);
-    if (backupMs !== undefined) for (const { availability } of this.#lists) availability.forgetLost();
-    this.#leasedKeys.noteRollback();
+    for (const { availability, surplus } of this.#lists) {
+      availability.noteRollback(backupMs !== undefined);
+      surplus.reset();
+    }
+    this.#leasedKeys.noteRollback(backupMs === undefined);
+  }
+
+  noteCompaction(): void {
+    for (const truth of this.truths) truth.noteCompaction();
   }
 
   noteDeletion({ includesMarkers }: { includesMarkers: boolean }): void {
     this.#calm.update(false);
-    if (!includesMarkers) return;
-    for (const { availability } of this.#lists) availability.forgetAll();
-    for (const truth of this.truths) truth.deleteMarker();
+    this.#leasedKeys.noteDeletion();
+    for (const truth of this.truths) truth.noteDeletion(includesMarkers);
+    if (includesMarkers) for (const { availability } of this.#lists) availability.forgetAll();
   }
-}
 
-function toView({ reader, name, instances, connected }: List): View {
-  return { reader, name, instances, ports: reader.lists.get(name), connectedMs: connected.ms };
+  #check(lists: readonly List[]): void {
+    const { store } = this.#fleet;
+    for (const truth of this.truths) truth.update(store);
+    this.#leasedKeys.update(store);
+    this.#calm.update(true);
+    for (const { view, cutOff, availability, surplus } of lists) {
+      const { reader } = view;
+      const isReachable = store.isReachableFrom(reader.ip);
+      const isBlind = reader.denial === 'everything' || (reader.denial === 'details' && view.isFiltered);
+      view.connected.update(isReachable && reader.startedMs !== undefined && !isBlind);
+      view.refresh();
+      availability.check();
+      checkRemovals(view);
+      surplus.check();
+      checkListed(view, this.#calm.ms);
+      checkFreshness(view, cutOff.update(!isReachable).ms);
+      this.#leasedKeys.check(view);
+    }
+  }
 }

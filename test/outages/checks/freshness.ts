@@ -8,7 +8,8 @@ import type { View } from './view.ts';
 const TOLERANCE_MS = 500;
 
 /** `cutOffMs`: for how long the reader has had no access to the store; negative if it has access. */
-export function checkFreshness({ reader, name, connectedMs }: View, cutOffMs: number): void {
+export function checkFreshness({ reader, query, connectedMs }: View, cutOffMs: number): void {
+  const name = query.service;
   const freshness = reader.startedMs === undefined ? undefined : reader.freshnessOf(name);
   if (freshness === undefined) return;
   const { state, confirmedAt } = freshness;
@@ -17,7 +18,7 @@ export function checkFreshness({ reader, name, connectedMs }: View, cutOffMs: nu
   check(state === 'stale' || cutOffMs < STALE_MS, 'freshness', () => `${cutOff()}, but reports ${name} as current`);
   check(ageMs >= cutOffMs - TOLERANCE_MS, 'freshness', () => `${cutOff()}, but reports an age of ${formatTime(ageMs)}`);
   check(
-    state === 'current' || connectedMs < RECONNECT_MS,
+    state === 'current' || reader.denial !== undefined || connectedMs < RECONNECT_MS,
     'convergence',
     () => `${reader.name} has been connected for ${formatTime(connectedMs)}, but reports ${JSON.stringify(freshness)}`,
   );

@@ -1,40 +1,72 @@
-/** A leader or lock key is never held, although the port in its value stays open. */
+/** A leased key without a marker is never held, although its port stays open. Some outputs keep it for a fixed time. */
 import { check } from '../../sim/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { LEADER_PORT_MIN, LEASED_KEYS } from '../system/leader.ts';
 import type { Store } from '../system/store.ts';
-import { READER_MS, RECONNECT_MS, RETENTION_MS } from './bounds.ts';
-import { describeView, type View } from './view.ts';
+import { GUARD_MS, READER_MS, RECONNECT_MS, RETENTION_MS, UNPROVEN_MS } from './bounds.ts';
+import type { View } from './view.ts';
 
 export class LeasedKeys {
   /** When the store last had each value, by `<list>:<port>`. */
   readonly #storedMs = new Map<string, number>();
-  #rollbackMs = -1;
+  /** When each list of `legacy` last showed the stored key. */
+  readonly #currentMs = new Map<View, number>();
+  #servingMs = 0;
+  #rollback = { atMs: -1, lastServingMs: 0 };
 
-  noteRollback(): void {
-    this.#rollbackMs = nowMs();
+  /** Exception: only a rebuild is certain to be noticed, because a restore with a small bump looks like a compaction. */
+  noteRollback(isRebuild: boolean): void {
+    this.#rollback = { atMs: nowMs(), lastServingMs: isRebuild ? this.#servingMs : Number.POSITIVE_INFINITY };
+  }
+
+  noteDeletion(): void {
+    this.#rollback.lastServingMs = Number.POSITIVE_INFINITY;
   }
 
   update(store: Store): void {
     if (!store.isServing) return;
+    this.#servingMs = nowMs();
     for (const [name, key] of Object.entries(LEASED_KEYS)) {
       this.#storedMs.set(`${name}:${store.get(key)?.split(':')[1]}`, nowMs());
     }
   }
 
   check(view: View): void {
-    // Exception: `resolve` keeps its guard for instances without a marker.
-    if (view.reader.name === 'resolve' || view.connectedMs < RECONNECT_MS) return;
+    if (view.query.service === 'legacy' && view.output.unmarked !== undefined) this.#checkKept(view);
+    if (view.connectedMs < RECONNECT_MS) return;
+    const { unmarked } = view.output;
     for (const port of view.ports ?? []) {
-      const storedMs = this.#storedMs.get(`${view.name}:${port}`) ?? 0;
-      // Exception: after a restore or rebuild, the renderer gives the owners of all keys some time to return.
-      const isLost = view.reader.name === 'renderer' && storedMs <= this.#rollbackMs;
-      if (isLost && Math.min(view.connectedMs, nowMs() - this.#rollbackMs) < RECONNECT_MS + RETENTION_MS) continue;
+      if (port < LEADER_PORT_MIN) continue;
+      const storedMs = this.#storedMs.get(`${view.query.service}:${port}`) ?? 0;
+      const isKept = unmarked === 'guard' || (unmarked === 'retain' && storedMs <= this.#rollback.atMs);
+      const goneMs = Math.min(view.connectedMs, nowMs() - Math.max(storedMs, this.#rollback.atMs));
       check(
-        port < LEADER_PORT_MIN || nowMs() - storedMs <= READER_MS,
+        isKept ? goneMs < RECONNECT_MS + GUARD_MS : nowMs() - storedMs <= READER_MS,
         'leased-keys',
-        () => `${describeView(view)}, although the store no longer has the leased key with port ${port}`,
+        () => `${view}, although the store no longer has the leased key with port ${port}`,
       );
     }
+  }
+
+  #checkKept(view: View): void {
+    const { ports, reader, output } = view;
+    if (ports === undefined || reader.denial !== undefined) this.#currentMs.delete(view);
+    else if (
+      view.connectedMs >= RECONNECT_MS &&
+      ports.some((port) => this.#storedMs.get(`legacy:${port}`) === nowMs())
+    ) {
+      this.#currentMs.set(view, nowMs());
+    }
+    const currentMs = this.#currentMs.get(view);
+    if (currentMs === undefined || ports?.length !== 0) return;
+    const { atMs, lastServingMs } = this.#rollback;
+    const isLost = currentMs >= lastServingMs && currentMs < atMs && nowMs() - atMs < RETENTION_MS;
+    // Exception: a key that only a restore has brought back is not guarded.
+    const isGuarded = nowMs() - currentMs < GUARD_MS - READER_MS && (atMs < 0 || currentMs - atMs > UNPROVEN_MS);
+    check(
+      !(output.unmarked === 'guard' ? isGuarded : isLost),
+      'leased-keys',
+      () => `${view}, although its only instance has just disappeared`,
+    );
   }
 }

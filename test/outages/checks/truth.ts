@@ -1,136 +1,297 @@
 /** What the outputs should say about each instance, derived from the faults that were injected. */
 import { nowMs } from '../platform/scheduler.ts';
-import type { Fleet } from '../system/fleet.ts';
 import type { Host } from '../system/host.ts';
 import type { Instance } from '../system/instance.ts';
-import type { Reader } from '../system/reader.ts';
-import { AGENT_MS, EXPIRY_MS, PROBE_MS, READER_MS, RECONNECT_MS } from './bounds.ts';
+import type { Registrar } from '../system/registrar.ts';
+import type { Store } from '../system/store.ts';
+import { AGENT_MS, EXPIRY_MS, PROBE_MS, READER_MS, READMISSION_MS, RECONNECT_MS, VERIFY_MS } from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
+import type { View } from './view.ts';
 
-const CAUSES = {
-  dead: (instance) => !instance.isRunning,
-  unhealthy: (instance) => !instance.isHealthy,
-  deregistered: (instance) => instance.isDeregistered,
-  drained: (instance) => instance.isDrained,
-  forgotten: (instance) => instance.isForgotten,
-  stopped: (_, host) => host.agent === 'stopping' || host.agent === 'stopped',
-} satisfies Record<string, (instance: Instance, host: Host) => boolean>;
+const CAUSES = Object.entries({
+  dead: ({ instance }) => !instance.isRunning,
+  unhealthy: ({ instance }) => !instance.isHealthy,
+  deregistered: ({ instance }) => instance.isDeregistered,
+  drained: ({ instance }) => instance.isDrained,
+  forgotten: ({ instance }) => instance.isForgotten,
+  stopped: ({ registrar }) => registrar.agent === 'stopping' || registrar.agent === 'stopped',
+  overdue: ({ instance, silent }) => silent.ms >= EXPIRY_MS + (instance.traits.holdMs ?? Number.POSITIVE_INFINITY),
+} satisfies Record<Cause, (truth: InstanceTruth) => boolean>) as [Cause, (truth: InstanceTruth) => boolean][];
+
+/** `overdue`: it has been expired for longer than its attribute `hold` allows. */
+type Cause = 'dead' | 'unhealthy' | 'deregistered' | 'drained' | 'forgotten' | 'stopped' | 'overdue';
 
 /** One reason for which an instance must not be listed. */
 export interface Removal {
-  readonly cause: keyof typeof CAUSES;
+  readonly cause: Cause;
   readonly sinceMs: number;
   /** When a connected reader must have dropped the instance. Undefined while the store cannot know of the removal. */
   dueMs: number | undefined;
   /** Whether a restore or rebuild has erased a removal that nobody repeats. */
   isErased: boolean;
-  /** The readers that have had the time to apply it. */
-  readonly informed: Set<Reader>;
+  /** Whether the instance had long been registered and usable. */
+  wasSteady: boolean;
+  /** The lists that have applied it, or have had the time to. */
+  informed: Set<View>;
+  /** A restore has erased it, and these lists had applied it before. */
+  revival: { readonly restoredMs: number; readonly informed: ReadonlySet<View> } | undefined;
+}
+
+/** Another agent registers another service at the address of a dead instance. */
+interface Successor {
+  readonly host: Host;
+  readonly sinceMs: number;
+  readonly registered: Stopwatch;
+  /** The store has lost the records by which the takeover is noticed. */
+  isUnrecorded: boolean;
+}
+
+/** The registration under the host's previous name. */
+interface Twin {
+  isAlive: boolean;
+  readonly silent: Stopwatch;
+  expiredMs: number;
+  /** The lists that have seen it expire while the instance was registered under its new name. */
+  readonly cleared: Set<View>;
 }
 
 export class InstanceTruth {
   readonly instance: Instance;
-  readonly host: Host;
-  readonly removals = new Map<Removal['cause'], Removal>();
+  readonly registrar: Registrar;
+  readonly removals = new Map<Cause, Removal>();
   /** Nothing speaks against listing it. */
   readonly usable = new Stopwatch();
   /** Its agent is running and can use the store. */
   readonly connected = new Stopwatch();
+  /** Also, the store has room, and the agent has retried what it had rejected. */
+  readonly writable = new Stopwatch();
+  /** The store is serving, but receives no renewals. */
+  readonly silent = new Stopwatch();
+  /** The store has its `address` record. */
+  readonly serving = new Stopwatch();
+  /** The store has no record of it, and receives no renewals. */
+  readonly expired = new Stopwatch();
+  /** When its `address` record last appeared. */
+  registeredMs = Number.NEGATIVE_INFINITY;
+  /** When its `address` record last disappeared. */
+  leftMs = Number.NEGATIVE_INFINITY;
+  /** When the store last had its marker without the record, although its agent was not connected. */
+  leftUnannouncedMs = Number.NEGATIVE_INFINITY;
+  /** The store has last had it as a healthy `json` record without an `address` record. */
+  isDocumentOnly = false;
   /** False from the deletion of its marker until its agent has had the time to restore it. */
   hasMarker = true;
-  /** The periods in which it had no marker. */
-  readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
   /** When a restore last brought it back without a marker, or it lost the marker before readers had seen it. */
   restoredUnmarkedMs = Number.NEGATIVE_INFINITY;
-  /** When its agent last stopped between connecting and writing its marker. */
-  interruptedMs = Number.NEGATIVE_INFINITY;
-  #awaitsMarker = false;
-  /** The store is serving, but receives no renewals. */
-  readonly #silent = new Stopwatch();
+  /** When it was last registered without a marker, which its agent could not write. */
+  unmarkedMs = Number.NEGATIVE_INFINITY;
+  /** Readers receive the events of markers late. */
+  isMarkerDelayed = false;
+  successor: Successor | undefined;
+  twin: Twin | undefined;
+  /** The periods in which it had no marker. */
+  readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
+  /** When its agent was last about to write a marker. */
+  #markerDueMs = Number.NEGATIVE_INFINITY;
+  #lacksMarker = false;
   /** The agent is running or stopping, and can use the store. */
   readonly #audible = new Stopwatch();
-  readonly #serving = new Stopwatch();
+  readonly #storeUp = new Stopwatch();
+  /** Its agent has not written since the store lost its history. */
+  #isRewriteDue = false;
+  #fullMs = Number.NEGATIVE_INFINITY;
   /** When the backup from which the store last started was taken. */
   #backupMs = Number.POSITIVE_INFINITY;
 
-  constructor(instance: Instance, host: Host) {
+  constructor(instance: Instance, registrar: Registrar) {
     this.instance = instance;
-    this.host = host;
+    this.registrar = registrar;
   }
 
-  update(fleet: Fleet): void {
-    const { instance, host } = this;
-    const hasStore = fleet.canUseStore(host.ip);
-    const isAudible = hasStore && (host.agent === 'running' || host.agent === 'stopping');
-    const couldTell = hasStore && this.#audible.ms >= RECONNECT_MS;
-    if (this.#awaitsMarker && host.agent !== 'running') this.interruptedMs = nowMs();
-    this.connected.update(hasStore && host.agent === 'running');
-    this.hasMarker ||= this.connected.ms >= RECONNECT_MS;
+  get mayBeUnmarked(): boolean {
+    return !this.hasMarker || nowMs() - Math.max(this.unmarkedMs, this.restoredUnmarkedMs) < 90_000;
+  }
+
+  /** Exception: until a reader has seen the new registration replace the old one, it may list the address for either. */
+  isShadowed(view: View): boolean {
+    const { twin } = this;
+    if (twin === undefined || twin.cleared.has(view)) return false;
+    const settledMs = Math.min(nowMs() - twin.expiredMs, this.writable.ms, this.serving.ms, view.connectedMs);
+    if (settledMs >= RECONNECT_MS && view.reader.denial === undefined) twin.cleared.add(view);
+    return true;
+  }
+
+  update(store: Store): void {
+    const { instance, registrar } = this;
+    const link = registrar.linkTo(store);
+    const isActive = registrar.agent === 'running' || registrar.agent === 'stopping';
+    const couldTell = link === 'up' && this.#audible.ms >= RECONNECT_MS;
+    if (store.isFull) this.#fullMs = nowMs();
+    const hasRoom = nowMs() - this.#fullMs > VERIFY_MS;
+    this.connected.update(link === 'up' && registrar.agent === 'running');
+    this.writable.update(this.connected.ms >= 0 && hasRoom);
+    this.#isRewriteDue &&= this.writable.ms < RECONNECT_MS;
+    this.hasMarker ||= this.writable.ms >= RECONNECT_MS;
     if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
-    this.#silent.update(fleet.store.isServing && !isAudible);
-    this.#audible.update(isAudible);
-    if (this.#serving.update(fleet.store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
-    if (isAudible && this.removals.has('forgotten')) instance.isForgotten = false;
-    for (const cause of Object.keys(CAUSES) as Removal['cause'][]) {
-      if (!CAUSES[cause](instance, host)) {
+    this.silent.update(store.isServing && (link === 'down' || !isActive));
+    this.#audible.update(link === 'up' && isActive);
+    if (this.#storeUp.update(store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
+    if (link !== 'down' && isActive && this.removals.has('forgotten')) instance.isForgotten = false;
+    this.isMarkerDelayed = store.lag?.prefix === '/_roster/holds/';
+    this.#observe(store);
+    this.#observeMarker(store);
+    for (const [cause, applies] of CAUSES) {
+      if (!applies(this)) {
         this.removals.delete(cause);
         continue;
       }
-      const removal = this.removals.get(cause) ?? newRemoval(cause);
-      this.removals.set(cause, removal);
+      const removal = this.removals.get(cause) ?? this.#addRemoval(cause);
       removal.dueMs ??= this.#findDue(removal, couldTell);
     }
     this.usable.update(this.removals.size === 0);
-    this.#awaitsMarker =
-      this.connected.ms >= 0 &&
-      this.connected.ms < RECONNECT_MS &&
-      this.removals.size === 0 &&
-      fleet.store.get(`/_roster/holds/instances/${instance.fullName}`) === undefined;
   }
 
-  deleteMarker(): void {
+  /** A probe now reaches another program, or nothing again. */
+  noteTakeover(host: Host | undefined): void {
+    const isUnrecorded = !this.hasMarker || this.#isRewriteDue;
+    this.successor = host && { host, sinceMs: nowMs(), registered: new Stopwatch(), isUnrecorded };
+    this.removals.delete('dead');
+  }
+
+  /** Returns a function to call when the previous agent has been killed. */
+  noteRename(): () => void {
+    const twin = {
+      isAlive: true,
+      silent: new Stopwatch(),
+      expiredMs: Number.POSITIVE_INFINITY,
+      cleared: new Set<View>(),
+    };
+    this.twin = twin;
+    this.removals.clear();
+    this.usable.update(false);
+    return () => {
+      twin.isAlive = false;
+    };
+  }
+
+  /** A compaction can hide a restore from readers. */
+  noteCompaction(): void {
+    for (const removal of this.removals.values()) removal.revival = undefined;
+  }
+
+  noteDeletion(includesMarkers: boolean): void {
+    this.serving.update(false);
+    if (!includesMarkers) return;
     this.hasMarker = false;
+    if (this.successor !== undefined) this.successor.isUnrecorded = true;
     if (this.#backupMs < nowMs()) this.restoredUnmarkedMs = nowMs();
     this.#unmarked.push({ sinceMs: nowMs(), untilMs: nowMs() });
     // An agent that is repairing its keys may have removals on their way.
     this.connected.update(false);
+    this.writable.update(false);
     const forgotten = this.removals.get('forgotten');
     if (forgotten !== undefined) Object.assign(forgotten, { dueMs: undefined, isErased: true });
   }
 
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   rollBack(backupMs: number | undefined): void {
-    if (this.#backupMs < nowMs()) this.restoredUnmarkedMs = nowMs();
+    this.#isRewriteDue = true;
+    const isRepeated = this.#backupMs < nowMs();
+    if (isRepeated || this.#lacksMarker) this.restoredUnmarkedMs = nowMs();
     this.#backupMs = backupMs ?? Number.POSITIVE_INFINITY;
     if (this.#unmarked.some(({ sinceMs, untilMs }) => sinceMs <= this.#backupMs && this.#backupMs <= untilMs)) {
       this.restoredUnmarkedMs = nowMs();
     }
+    if (this.successor !== undefined) this.successor.isUnrecorded = true;
+    if (this.twin !== undefined && this.#backupMs <= this.twin.expiredMs) {
+      this.twin.expiredMs = Number.POSITIVE_INFINITY;
+      this.twin.cleared.clear();
+    }
     for (const removal of this.removals.values()) {
+      removal.revival = undefined;
+      removal.wasSteady = false;
       if (backupMs !== undefined && removal.dueMs !== undefined && removal.dueMs <= backupMs) continue;
       removal.dueMs = undefined;
       removal.isErased = true;
+      if (backupMs === undefined) continue;
       // A backup can bring the instance back, and readers cannot tell that from a registration.
-      if (backupMs !== undefined) removal.informed.clear();
+      if (!isRepeated) removal.revival = { restoredMs: nowMs(), informed: removal.informed };
+      removal.informed = new Set();
     }
   }
 
+  #observe(store: Store): void {
+    const { twin, successor, instance } = this;
+    if (twin !== undefined && twin.silent.update(!twin.isAlive && store.isServing).ms >= EXPIRY_MS) {
+      twin.expiredMs = Math.min(twin.expiredMs, nowMs());
+    }
+    const { host } = successor ?? {};
+    successor?.registered.update(host?.agent === 'running' && host.linkTo(store) === 'up' && !store.isFull);
+    if (!store.isServing) return void this.expired.update(false);
+    const isServing = store.get(`/services/${instance.fullName}`) !== undefined;
+    if (!isServing && this.serving.ms >= 0) this.leftMs = nowMs();
+    const isHealthyDocument = () => store.get(`/catalog/${instance.fullName}`)?.includes('"state":"up"') === true;
+    this.isDocumentOnly = !isServing && (this.isDocumentOnly || isHealthyDocument());
+    if (this.connected.ms >= RECONNECT_MS && isServing && this.serving.ms >= READER_MS)
+      this.leftUnannouncedMs = -Infinity;
+    else if (this.connected.ms < RECONNECT_MS && this.registeredMs >= 0) this.leftUnannouncedMs = nowMs();
+    if (isServing && this.serving.ms < 0) this.registeredMs = nowMs();
+    this.serving.update(isServing);
+    this.expired.update(!isServing && this.silent.ms >= 0);
+  }
+
+  /** Exception: the marker is a second write, which an agent that is interrupted or finds the store full cannot make. */
+  #observeMarker(store: Store): void {
+    const { fullName } = this.instance;
+    if (this.writable.ms < RECONNECT_MS && this.registrar.agent === 'running' && this.silent.ms < 0)
+      this.#markerDueMs = nowMs();
+    if (this.#lacksMarker || nowMs() - Math.max(this.#markerDueMs, this.registeredMs) <= READER_MS) {
+      const lease = store.leaseOf(`/services/${fullName}`);
+      const isUncovered = lease !== undefined && !store.get(`/_roster/holds/instances/${fullName}`)?.includes(lease);
+      this.#lacksMarker = isUncovered && this.writable.ms < 0;
+    }
+    if (this.#lacksMarker) this.unmarkedMs = nowMs();
+  }
+
+  #addRemoval(cause: Cause): Removal {
+    const wasSteady = Math.min(this.usable.ms, this.writable.ms, this.serving.ms) >= READMISSION_MS;
+    const removal: Removal = {
+      cause,
+      sinceMs: nowMs(),
+      dueMs: undefined,
+      isErased: false,
+      wasSteady: wasSteady && this.removals.size === 0,
+      informed: new Set(),
+      revival: undefined,
+    };
+    this.removals.set(cause, removal);
+    return removal;
+  }
+
   #findDue({ cause, sinceMs, isErased }: Removal, couldTell: boolean): number | undefined {
+    const { registrar, successor } = this;
     const dueMs = nowMs() + READER_MS;
+    if (cause === 'overdue') return dueMs;
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
     // Exception: an agent that stops while it is cut off cannot tell anyone.
-    if (cause === 'stopped') return couldTell && this.host.agent === 'stopped' && !isErased ? dueMs : undefined;
+    if (cause === 'stopped') return couldTell && registrar.agent === 'stopped' && !isErased ? dueMs : undefined;
     // Exception: a restore brings back the keys of an agent's previous run, which stay until their lease expires.
-    if (this.host.startedMs > this.#backupMs) return undefined;
+    if (registrar.startedMs > this.#backupMs) return undefined;
     // Exception: so does a restart of the store, which renews all leases.
-    const isOfPreviousRun = [...this.removals.values()].some((each) => each.sinceMs < this.host.startedMs);
-    if (isOfPreviousRun && this.#serving.ms < EXPIRY_MS) return undefined;
+    const isOfPreviousRun = [...this.removals.values()].some((each) => each.sinceMs < registrar.startedMs);
+    // Exception: in a full store, an agent gets no lease, and leaves the keys on an earlier one to expire.
+    const isRenewed = Math.min(this.#storeUp.ms, nowMs() - registrar.startedMs) < EXPIRY_MS;
+    if (isRenewed && this.connected.ms > this.writable.ms) return undefined;
+    if (isOfPreviousRun && this.#storeUp.ms < EXPIRY_MS) return undefined;
+    // Exception: only a write shows that a lost marker would have been deleted, and a full store rejects it.
+    if (this.#isRewriteDue && this.connected.ms >= 0) return undefined;
     if (this.connected.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_MS) return dueMs;
     // Exception: only the agent knows of a failed check or a deregistration.
-    if (this.#silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
-    return cause === 'dead' ? nowMs() + PROBE_MS : dueMs;
+    if (this.silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
+    if (cause !== 'dead') return dueMs;
+    // Exception: an instance with a fixed hold is not probed.
+    if (this.instance.traits.holdMs !== undefined) return undefined;
+    if (successor === undefined) return nowMs() + PROBE_MS;
+    return successor.registered.ms >= RECONNECT_MS && !successor.isUnrecorded ? dueMs : undefined;
   }
-}
-
-function newRemoval(cause: Removal['cause']): Removal {
-  return { cause, sinceMs: nowMs(), dueMs: undefined, isErased: false, informed: new Set() };
 }

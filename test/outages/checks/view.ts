@@ -1,17 +1,84 @@
-import type { Reader } from '../system/reader.ts';
+import { formatQuery, type Output, type Query } from '../outputs/output.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import type { Instance } from '../system/instance.ts';
+import type { Answer, Reader } from '../system/reader.ts';
+import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
 
-/** One list of one reader at one moment. */
-export interface View {
+/** One list of one output, and the instances that belong in it. */
+export class View {
   readonly reader: Reader;
-  /** A service, or `lock`. */
-  readonly name: string;
-  /** Undefined while a restarted reader has no list yet. */
-  readonly ports: readonly number[] | undefined;
-  /** For how long the reader has been running with access to the store; negative if it has none. */
-  readonly connectedMs: number;
+  readonly output: Output;
+  readonly query: Query;
+  /** Only the instances that get traffic count: a list with nothing but weight 0 is as bad as an empty one. */
+  readonly isWeighted: boolean;
+  /** All instances of the service. */
+  readonly service: readonly InstanceTruth[];
   readonly instances: readonly InstanceTruth[];
+  /** The reader is running, with access to the store. */
+  readonly connected = new Stopwatch();
+  /** Undefined while a restarted reader has no list yet. */
+  ports: readonly number[] | undefined;
+  changedMs = 0;
+  readonly #answer: Answer;
+  #shown: Answer['ports'];
+
+  constructor(reader: Reader, answer: Answer, isWeighted: boolean, truths: readonly InstanceTruth[]) {
+    this.reader = reader;
+    this.output = answer.output;
+    this.query = answer.query;
+    this.isWeighted = isWeighted;
+    this.service = truths.filter(({ instance }) => instance.name === answer.query.service);
+    this.instances = this.service.filter(({ instance }) => this.matches(instance) && !this.#ignores(instance));
+    this.#answer = answer;
+  }
+
+  /** Negative if the reader is not connected. */
+  get connectedMs(): number {
+    return this.connected.ms;
+  }
+
+  get isFiltered(): boolean {
+    return this.query.tag !== undefined || this.query.zone !== undefined;
+  }
+
+  matches({ traits }: Instance): boolean {
+    const { tag = traits.tag, zone = traits.zone } = this.query;
+    return tag === traits.tag && zone === traits.zone;
+  }
+
+  lists({ instance }: InstanceTruth): boolean {
+    return this.ports?.includes(instance.port) === true;
+  }
+
+  refresh(): void {
+    if (this.#shown === this.#answer.ports) return;
+    this.#shown = this.#answer.ports;
+    this.changedMs = nowMs();
+    this.ports = this.#shown?.filter(
+      (port) => !this.service.some(({ instance }) => instance.port === port && this.#ignores(instance)),
+    );
+  }
+
+  toString(): string {
+    const weights = this.isWeighted ? ' (without weight 0)' : '';
+    return `${this.output.name} lists ${formatQuery(this.query)} = [${this.ports?.join(' ') ?? ''}]${weights}`;
+  }
+
+  #ignores({ traits }: Instance): boolean {
+    return this.isWeighted && traits.weight === 0;
+  }
 }
 
-export const describeView = ({ reader, name, ports }: View): string =>
-  `${reader.name} lists ${name} = [${ports?.join(' ') ?? ''}]`;
+/** An answer with weights is checked twice: as it is, and for the instances that get traffic. */
+export function listViews(reader: Reader, answer: Answer, truths: readonly InstanceTruth[]): View[] {
+  const [plain, weighted] = [false, true].map((isWeighted) => new View(reader, answer, isWeighted, truths)) as [
+    View,
+    View,
+  ];
+  const { weights } = answer.output;
+  if (weights === 'hidden') return [plain];
+  return weights === 'applied' || plain.isFiltered || plain.instances.length === weighted.instances.length
+    ? [weighted]
+    : [plain, weighted];
+}

@@ -1,4 +1,5 @@
 /** What faults work with. */
+import type { Client } from '../../../client/client.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Checker } from '../checks/checker.ts';
@@ -12,7 +13,8 @@ export type Fault = (context: FaultContext) => Promise<void>;
 
 export interface TakenBackup extends Backup {
   readonly takenMs: number;
-  readonly drained: readonly Instance[];
+  /** By `<name>/<id>`. */
+  readonly drained: readonly string[];
 }
 
 /** Shorter than a lease, about as long as a lease, and longer than the window in which expiries count together. */
@@ -28,7 +30,7 @@ export class FaultContext {
   readonly checker: Checker;
   readonly prng: Prng;
   readonly backups: TakenBackup[] = [];
-  readonly #journal: Journal;
+  readonly journal: Journal;
   readonly #ending: AbortSignal;
   readonly #locked = new Set<object>();
 
@@ -37,14 +39,19 @@ export class FaultContext {
     this.fleet = fleet;
     this.checker = checker;
     this.prng = prng;
-    this.#journal = journal;
+    this.journal = journal;
     this.#ending = ending;
   }
 
   /** Must be called after each change of the truth. */
   note(text: string): void {
-    this.#journal.note('FAULT', text);
+    this.journal.note('FAULT', text);
     this.checker.check();
+  }
+
+  /** Waits until the store is serving, and keeps it so, because the outcome of a command must be certain. */
+  operate(command: (client: Client) => Promise<unknown>): Promise<void> {
+    return this.whenFree(this.fleet.store, () => this.fleet.operate(command));
   }
 
   pick<T>(items: readonly T[]): T {
@@ -56,6 +63,14 @@ export class FaultContext {
     const first = this.pick(items);
     const share = this.pick([0, 0.5, 1]);
     return items.filter((item) => item === first || this.prng.float() < share);
+  }
+
+  /** Returns one, some or all instances of a service, apart from the spares that are not in use. */
+  pickInstances(): Instance[] {
+    const { instances, spareHost } = this.fleet;
+    const inUse = instances.filter((instance) => !instance.isDeregistered || !spareHost.instances.includes(instance));
+    const { name } = this.pick(inUse);
+    return this.pickSome(inUse.filter((instance) => instance.name === name));
   }
 
   /** Waits for a random time. */

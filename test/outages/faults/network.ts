@@ -1,23 +1,41 @@
 /** Silent partitions. */
 import { partition } from '../platform/network.ts';
+import { API_SERVER_HOST } from '../system/kubernetes.ts';
 import { LEADER_HOST } from '../system/leader.ts';
 import { STORE_HOST } from '../system/store.ts';
 import type { Fault, FaultContext } from './context.ts';
 
 const LEADER = { name: 'leader', ip: LEADER_HOST };
 
-async function cutOff(context: FaultContext, nodes: readonly (typeof LEADER)[], from: 'the store' | 'all hosts') {
+const PEERS = { 'the store': STORE_HOST, 'the API server': API_SERVER_HOST, 'all hosts': undefined };
+
+export async function cutOff(
+  context: FaultContext,
+  nodes: readonly (typeof LEADER)[],
+  from: keyof typeof PEERS,
+  wait = () => context.wait(),
+): Promise<void> {
   const ips = new Set(nodes.map(({ ip }) => ip));
   const names = nodes.map(({ name }) => name).join(', ');
-  const heal = partition((a, b) => ips.has(a) && (from === 'all hosts' || b === STORE_HOST));
+  const heal = partition((a, b) => ips.has(a) && b === (PEERS[from] ?? b));
   context.note(`partition ${names} from ${from}`);
-  await context.wait();
+  await wait();
   heal();
   context.note(`heal the partition of ${names} from ${from}`);
 }
 
 export const NETWORK_FAULTS = {
-  partitionHosts: (context) => cutOff(context, context.pickSome([...context.fleet.hosts, LEADER]), 'the store'),
+  /** All hosts lose the store within seconds, and regain it one by one. */
+  async partitionEachHost(context) {
+    const partitions = context.fleet.hosts.map(async (host) => {
+      await context.wait([1, 3_000]);
+      await cutOff(context, [host], 'the store', () => context.wait([18_000, 30_000]));
+    });
+    await Promise.all(partitions);
+  },
+
+  partitionHosts: (context) =>
+    cutOff(context, context.pickSome([...context.fleet.hosts, context.fleet.spareHost, LEADER]), 'the store'),
   partitionReaders: (context) => cutOff(context, context.pickSome(context.fleet.readers), 'the store'),
   partitionStore: (context) => cutOff(context, [{ name: 'the store', ip: STORE_HOST }], 'all hosts'),
   isolateNode: (context) =>

@@ -1,5 +1,4 @@
 /** Commands of an operator, both intended and accidental. */
-import type { Client } from '../../../client/client.ts';
 import { forgetInstances } from '../../../client/holds/forget.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
@@ -7,32 +6,31 @@ import { OVERRIDES_PREFIX, writeOverride } from '../../../model/services/overrid
 import type { Instance } from '../system/instance.ts';
 import type { Fault, FaultContext } from './context.ts';
 
-/** Waits until the store is serving, and keeps it so, because the outcome of a command must be certain. */
-function operate(context: FaultContext, command: (client: Client) => Promise<unknown>): Promise<void> {
-  return context.whenFree(context.fleet.store, () => context.fleet.operate(command));
+/** A full store rejects a drain, but lets the operator end one. */
+export function setDrained(context: FaultContext, instances: readonly Instance[], isDrained: boolean): Promise<void> {
+  return context.operate(async (client) => {
+    if (isDrained && context.fleet.store.isFull) return;
+    for (const instance of instances) {
+      const key = OVERRIDES_PREFIX + instance.fullName;
+      instance.isDrained = isDrained;
+      context.note(`${isDrained ? 'drain' : 'resume'} ${instance.id}`);
+      await (isDrained ? client.put(key, writeOverride({ state: 'draining' })!) : client.delete(key));
+    }
+  });
 }
 
 export const OPERATOR_FAULTS = {
   async drainInstances(context) {
-    const { name } = context.pick(context.fleet.instances);
-    const chosen = context.pickSome(context.fleet.instances.filter((instance) => instance.name === name));
-    const setDrained = (isDrained: boolean) =>
-      operate(context, async (client) => {
-        for (const instance of chosen) {
-          const key = OVERRIDES_PREFIX + instance.fullName;
-          instance.isDrained = isDrained;
-          context.note(`${isDrained ? 'drain' : 'resume'} ${instance.id}`);
-          await (isDrained ? client.put(key, writeOverride({ state: 'draining' })!) : client.delete(key));
-        }
-      });
-    await setDrained(true);
+    const chosen = context.pickInstances();
+    await setDrained(context, chosen, true);
     await context.wait();
-    await setDrained(false);
+    await setDrained(context, chosen, false);
   },
 
   forgetService: (context) =>
-    operate(context, async (client) => {
+    context.operate(async (client) => {
       const { instances, store } = context.fleet;
+      if (store.isFull) return;
       const { name } = context.pick(instances);
       const isExpired = ({ fullName }: Instance) =>
         Object.values(DEFAULT_PREFIXES).every((prefix) => store.get(`${prefix}/${fullName}`) === undefined);
@@ -42,7 +40,8 @@ export const OPERATOR_FAULTS = {
     }),
 
   compactStore: (context) =>
-    operate(context, async (client) => {
+    context.operate(async (client) => {
+      context.checker.noteCompaction();
       context.note('compact the store');
       await client.compact(context.fleet.store.revision).catch((error: unknown) => {
         if (!(error instanceof RosterError && error.code === 'Compacted')) throw error;
@@ -50,7 +49,7 @@ export const OPERATOR_FAULTS = {
     }),
 
   deletePrefix: (context) =>
-    operate(context, async (client) => {
+    context.operate(async (client) => {
       const prefix = context.pick(['/services/', '/services/web/', '/catalog/', '/_roster/holds/', '/']);
       if (prefix === '/') for (const instance of context.fleet.instances) instance.isDrained = false;
       context.checker.noteDeletion({ includesMarkers: '/_roster/holds/'.startsWith(prefix) });

@@ -8,7 +8,7 @@ const RESTART_MS = [200, 3_000] as const;
 const FLAP_MS = [500, 6_000] as const;
 
 /** Applies `fault` to one, some or all hosts at once, and starts their agents again afterwards. */
-function onHosts(fault: (context: FaultContext, host: Host) => Promise<void>): Fault {
+export function onHosts(fault: (context: FaultContext, host: Host) => Promise<void>): Fault {
   return async (context) => {
     const run = async (host: Host) => {
       await fault(context, host);
@@ -20,14 +20,18 @@ function onHosts(fault: (context: FaultContext, host: Host) => Promise<void>): F
 }
 
 /** Applies `fault` to one, some or all instances of a service at once. */
-function onInstances(fault: (context: FaultContext, instance: Instance, host: Host) => Promise<void>): Fault {
+export function onInstances(fault: (context: FaultContext, instance: Instance) => Promise<void>): Fault {
   return async (context) => {
-    const { name } = context.pick(context.fleet.instances);
-    const chosen = context.pickSome(context.checker.truths.filter(({ instance }) => instance.name === name));
     await Promise.all(
-      chosen.map(({ instance, host }) => context.ifFree(instance, () => fault(context, instance, host))),
+      context.pickInstances().map((instance) => context.ifFree(instance, () => fault(context, instance))),
     );
   };
+}
+
+export function setRegistered(context: FaultContext, instance: Instance, isRegistered: boolean): void {
+  instance.isDeregistered = !isRegistered;
+  context.checker.findTruth(instance).registrar.reportInstances();
+  context.note(`${isRegistered ? 'register' : 'deregister'} ${instance.id}`);
 }
 
 async function failCheck(context: FaultContext, instance: Instance, durationMs?: typeof FLAP_MS): Promise<void> {
@@ -75,20 +79,16 @@ export const PROCESS_FAULTS = {
     instance.kill();
     context.note(`kill ${instance.id}`);
     await context.wait();
-    instance.start();
+    // Otherwise it starts with its host.
+    if (context.checker.findTruth(instance).successor === undefined) instance.start();
     context.note(`start ${instance.id}`);
   }),
 
-  deregisterInstances: onInstances(async (context, instance, host) => {
-    instance.isDeregistered = true;
-    host.reportInstances();
-    context.note(`deregister ${instance.id}`);
+  deregisterInstances: onInstances(async (context, instance) => {
+    setRegistered(context, instance, false);
     await context.wait();
     // Some stay deregistered, so that the final state differs from the first.
-    if (context.prng.int(4) === 0) return;
-    instance.isDeregistered = false;
-    host.reportInstances();
-    context.note(`register ${instance.id}`);
+    if (context.prng.int(4) !== 0) setRegistered(context, instance, true);
   }),
 
   failChecks: onInstances((context, instance) => failCheck(context, instance)),

@@ -1,8 +1,12 @@
 /** Failures of the store, and the loss of its history. */
 import { nowMs } from '../platform/scheduler.ts';
-import type { Fault, FaultContext } from './context.ts';
+import type { Fault, FaultContext, TakenBackup } from './context.ts';
 
-const BUMP_REVISION = 1_000;
+/** Readers recognize a restore by the large bump, but take the small one for a compaction. */
+const [SMALL_BUMP, LARGE_BUMP] = [1_000, 1_000_000_000];
+const LAGGING_PREFIXES = ['/services/', '/catalog/', '/_roster/holds/', '/_roster/overrides/', '/_roster/nodes/'];
+const LAG_MS_MAX = 400;
+const [QUOTA, WATCHES] = [{}, {}];
 
 function withStoreDown(context: FaultContext, replaceData: () => void): Promise<void> {
   const { store } = context.fleet;
@@ -16,9 +20,29 @@ function withStoreDown(context: FaultContext, replaceData: () => void): Promise<
   });
 }
 
-export async function backUp({ fleet, backups }: FaultContext): Promise<void> {
-  const drained = fleet.instances.filter(({ isDrained }) => isDrained);
-  backups.push({ ...(await fleet.store.backUp()), takenMs: nowMs(), drained });
+/** Not while a permission is revoked, because a restore would revoke it again. */
+export function backUp(context: FaultContext): Promise<void> {
+  const { store, instances, readers, hosts } = context.fleet;
+  return context.ifFree(store, async () => {
+    if (readers.some(({ denial }) => denial) || hosts.some(({ isDenied }) => isDenied)) return;
+    const drained = instances.filter(({ isDrained }) => isDrained).map(({ fullName }) => fullName);
+    context.backups.push({ ...(await store.backUp()), takenMs: nowMs(), drained });
+  });
+}
+
+export function restore(context: FaultContext, wanted?: TakenBackup): Promise<void> {
+  return withStoreDown(context, () => {
+    const { fleet, backups, checker } = context;
+    const backup = backups.find((each) => each === wanted) ?? context.pick(backups);
+    const bump = context.pick([0, 0, SMALL_BUMP, LARGE_BUMP]);
+    fleet.store.restore(backup, bump);
+    // Later backups belong to the abandoned history.
+    backups.length = backups.indexOf(backup) + 1;
+    for (const instance of fleet.instances) instance.isDrained = backup.drained.includes(instance.fullName);
+    checker.noteRollback(backup.takenMs);
+    if (bump === SMALL_BUMP) checker.noteCompaction();
+    context.note(`restore the backup from ${backup.takenMs / 1_000} s, and bump the revision by ${bump}`);
+  });
 }
 
 export const STORE_FAULTS = {
@@ -33,18 +57,7 @@ export const STORE_FAULTS = {
 
   restartStore: (context) => withStoreDown(context, () => {}),
 
-  restoreStore: (context) =>
-    withStoreDown(context, () => {
-      const { fleet, backups, checker } = context;
-      const backup = context.pick(backups);
-      const bump = context.pick([0, 0, BUMP_REVISION]);
-      fleet.store.restore(backup, bump);
-      // Later backups belong to the abandoned history.
-      backups.length = backups.indexOf(backup) + 1;
-      for (const instance of fleet.instances) instance.isDrained = backup.drained.includes(instance);
-      checker.noteRollback(backup.takenMs);
-      context.note(`restore the backup from ${backup.takenMs / 1_000} s, and bump the revision by ${bump}`);
-    }),
+  restoreStore: (context) => restore(context),
 
   rebuildStore: (context) =>
     withStoreDown(context, () => {
@@ -52,5 +65,27 @@ export const STORE_FAULTS = {
       for (const instance of context.fleet.instances) instance.isDrained = false;
       context.checker.noteRollback(undefined);
       context.note('delete the data of the store');
+    }),
+
+  fillStore: (context) =>
+    context.ifFree(QUOTA, async () => {
+      const setFull = (isFull: boolean) =>
+        context.whenFree(context.fleet.store, async () => {
+          context.fleet.store.isFull = isFull;
+          context.note(isFull ? 'fill the store' : 'free space in the store');
+        });
+      await setFull(true);
+      await context.wait();
+      await setFull(false);
+    }),
+
+  lagWatches: (context) =>
+    context.ifFree(WATCHES, async () => {
+      const lag = { prefix: context.pick(LAGGING_PREFIXES), ms: 1 + context.prng.int(LAG_MS_MAX) };
+      context.fleet.store.lag = lag;
+      context.note(`delay the events of ${lag.prefix} by ${lag.ms} ms`);
+      await context.wait([30_000, 150_000]);
+      context.fleet.store.lag = undefined;
+      context.note('stop delaying events');
     }),
 } satisfies Record<string, Fault>;

@@ -17,6 +17,8 @@ function read(path: string): string {
 const operations = {
   readFile: read,
   writeFile: (path: string, text: string) => void files.set(path, text),
+  readdir: (path: string) =>
+    [...files.keys()].filter((file) => file.startsWith(`${path}/`)).map((file) => file.slice(path.length + 1)),
   mkdir() {},
   rm: (path: string) => void files.delete(path),
   unlink: (path: string) => void files.delete(path),

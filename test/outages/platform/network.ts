@@ -1,5 +1,5 @@
 /** Hosts, their listening ports, and silent partitions between them. */
-import { after, type Process } from './scheduler.ts';
+import { after, nowMs, type Process } from './scheduler.ts';
 
 const LATENCY_MS_MAX = 5;
 /** Interval at which TCP retransmits during a partition. */
@@ -22,7 +22,13 @@ export type Listener = (toClient: Pipe) => Peer | undefined;
 const partitions = new Set<Partition>();
 const listeners = new Map<string, Listener>();
 
-export const latencyMs = (): number => 1 + Math.floor(Math.random() * LATENCY_MS_MAX);
+/** Depends only on the time and the hosts, so that traffic between two hosts does not affect any others. */
+export function latencyMs(from: string, to: string): number {
+  let hash = nowMs();
+  for (const character of from + to) hash = Math.imul(hash ^ character.charCodeAt(0), 0x9e3779b1) >>> 1;
+  return 1 + ((hash >>> 8) % LATENCY_MS_MAX);
+}
+
 export const listenerAt = (host: string, port: number): Listener | undefined => listeners.get(`${host}:${port}`);
 
 export function resetNetwork(): void {
@@ -64,7 +70,7 @@ export class Pipe {
   send(frame: unknown): void {
     if (this.#isClosed) return;
     this.#queue.push(frame);
-    if (!this.#isFlushDue) this.#flushAfter(latencyMs());
+    if (!this.#isFlushDue) this.#flushAfter(latencyMs(...this.#hosts));
   }
 
   /** Frames that are waiting for a partition to heal are lost. */

@@ -19,7 +19,7 @@ export class Socket extends EventEmitter implements Peer {
 
   constructor(target: Target) {
     super();
-    this.process.schedule(latencyMs(), () => this.#connect(target));
+    this.process.schedule(latencyMs(this.process.host, target.host), () => this.#connect(target));
     if (target.timeout !== undefined) this.setTimeout(target.timeout);
     target.signal?.addEventListener('abort', () => this.destroy(socketError('ABORT_ERR', target)));
   }

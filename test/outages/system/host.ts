@@ -1,36 +1,55 @@
 /** A host with instances and the real agent. */
-import { Client } from '../../../client/client.ts';
+import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { type StopPolicy, startAgent } from '../../../registrator/agent.ts';
 import { timedCheck } from '../../../registrator/health/definition.ts';
 import { OverrideWatch } from '../../../registrator/operate/overrides.ts';
 import type { Service } from '../../../registrator/service.ts';
 import type { Sink, Source } from '../../../registrator/source.ts';
+import { EtcdRegistry } from '../../../registrator/write/etcd-registry.ts';
 import { defaultLayouts } from '../../../registrator/write/layouts.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
-import type { Instance } from './instance.ts';
-import { ENDPOINTS } from './store.ts';
+import { Instance, type Traits } from './instance.ts';
+import type { Link, Registrar } from './registrar.ts';
+import type { Store } from './store.ts';
+import { connect } from './users.ts';
 
 export const TTL_MS = 15_000;
 export const CHECK_INTERVAL_MS = 1_000;
 
-export class Host {
-  readonly name: string;
+export class Host implements Registrar {
+  name: string;
+  readonly user: string;
   readonly ip: string;
   readonly instances: Instance[] = [];
-  /** `restarting`: stopped with the policy `restart`. */
-  agent: 'running' | 'killed' | 'restarting' | 'stopping' | 'stopped' = 'killed';
+  agent: Registrar['agent'] = 'killed';
   startedMs = 0;
+  /** Its permissions are revoked, or it may not have noticed their return. */
+  isDenied = false;
+  /** False for an agent that is older than holds. */
+  writesMarkers = true;
   readonly #log: Logger;
   #process: Process | undefined;
   #sink: Sink | undefined;
   #close: (policy: StopPolicy) => Promise<void> = async () => {};
 
-  constructor(name: string, ip: string, log: Logger) {
+  constructor(name: string, ip: string, log: Logger, user = name) {
     this.name = name;
+    this.user = user;
     this.ip = ip;
     this.#log = log;
+  }
+
+  add(service: string, port: number, traits?: Traits): Instance {
+    const instance = new Instance(service, this.name, this.ip, port, traits);
+    this.instances.push(instance);
+    return instance;
+  }
+
+  linkTo(store: Store): Link {
+    if (!store.isReachableFrom(this.ip)) return 'down';
+    return this.isDenied ? 'uncertain' : 'up';
   }
 
   async startAgent(): Promise<void> {
@@ -52,20 +71,29 @@ export class Host {
     this.agent = 'killed';
   }
 
-  /** Tells the agent that an instance was registered or deregistered. */
+  /** The next agent registers the same addresses under new IDs. Returns a function that kills the running one. */
+  rename(name: string): () => void {
+    const previous = this.#process;
+    this.name = name;
+    for (const instance of this.instances) Object.assign(instance, { node: name, isDrained: false });
+    this.#process = undefined;
+    this.agent = 'killed';
+    return () => previous?.kill();
+  }
+
   reportInstances(): void {
     this.#process?.schedule(0, () => this.#report());
   }
 
   #report(): void {
     for (const instance of this.instances) {
-      this.#sink?.set(instance.id, instance.isDeregistered ? [] : [toService(instance)]);
+      this.#sink?.set(instance.id, instance.isDeregistered ? [] : [toCheckedService(instance)]);
     }
   }
 
   async #run(): Promise<void> {
     const log = this.#log;
-    const client = new Client({ endpoints: ENDPOINTS, author: '' });
+    const client = connect(this.user);
     const source: Source = {
       name: 'simulated',
       start: (sink) => {
@@ -75,14 +103,20 @@ export class Host {
       },
       async close() {},
     };
-    const options = {
-      hostname: this.name,
-      layouts: defaultLayouts(),
-      stateDir: `${SIMULATED_DIRECTORY}/${this.name}`,
-      ttlSeconds: TTL_MS / 1_000,
-      sources: [source],
-    };
-    const agent = await startAgent(options, { client, log });
+    const [hostname, ttlSeconds] = [this.name, TTL_MS / 1_000];
+    const stateDir = `${SIMULATED_DIRECTORY}/${hostname}`;
+    const reporter = new NodeReporter(client, { node: hostname, role: 'agent', identity: stateDir, ttlSeconds, log });
+    const agent = await startAgent(
+      { hostname, layouts: defaultLayouts(), stateDir, ttlSeconds, sources: [source] },
+      {
+        registry: new EtcdRegistry(client),
+        records: true,
+        markers: this.writesMarkers ? client : undefined,
+        reporter,
+        log,
+      },
+    );
+    agent.node.reportTo(reporter);
     const overrides = new OverrideWatch(client, agent, log);
     this.#close = async (policy) => {
       await overrides.close();
@@ -92,8 +126,7 @@ export class Host {
   }
 }
 
-function toService(instance: Instance): Service {
-  const { name, id, ip, port } = instance;
+function toCheckedService(instance: Instance): Service {
   const probe = {
     text: 'simulated',
     async run() {
@@ -101,6 +134,5 @@ function toService(instance: Instance): Service {
       if (!instance.isHealthy) throw new Error('HTTP 503');
     },
   };
-  const checks = [timedCheck(probe, { interval: CHECK_INTERVAL_MS })];
-  return { name, id, ip, port, protocol: 'tcp', state: 'up', tags: [], attrs: {}, origin: 'simulated', checks };
+  return { ...instance.toService(), checks: [timedCheck(probe, { interval: CHECK_INTERVAL_MS })] };
 }

@@ -1,15 +1,18 @@
-/** An application that keeps a leader key among the instances of `db`, and a lock key, on one lease. */
-import { Client } from '../../../client/client.ts';
+/** An application that keeps keys without hold markers on one lease: a leader among the instances of `db`, a lock, and all of `legacy`. */
 import { put } from '../../../client/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { aborted, sleep } from '../../../lib/host/wait.ts';
 import { listen } from '../platform/network.ts';
 import { Process } from '../platform/scheduler.ts';
-import { ENDPOINTS } from './store.ts';
+import { connect } from './users.ts';
 
 export const LEADER_HOST = '10.0.3.1';
-/** The value of both keys is an address with a new port for each lease. The ports of former leaders stay open. */
-export const LEASED_KEYS = { db: '/services/db/leader', lock: '/locks/migration' } as const;
+/** The value of each key is an address with a new port for each lease. The ports of former leaders stay open. */
+export const LEASED_KEYS = {
+  db: '/services/db/leader',
+  lock: '/locks/migration',
+  legacy: '/services/legacy/1',
+} as const;
 export const LEADER_PORT_MIN = 20_000;
 const TTL_SECONDS = 10;
 const RETRY_MS = 5_000;
@@ -19,7 +22,7 @@ export function startLeader(): void {
 }
 
 async function lead(): Promise<void> {
-  const client = new Client({ endpoints: ENDPOINTS, author: '' });
+  const client = connect('root');
   for (let port = LEADER_PORT_MIN; ; port++) {
     listen(LEADER_HOST, port);
     try {

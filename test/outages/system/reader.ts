@@ -1,51 +1,50 @@
-/** A host that runs one of the outputs, as its users see it. */
-import { Client } from '../../../client/client.ts';
-import type { Freshness } from '../../../client/mirror/freshness.ts';
-import type { Logger } from '../../../lib/host/log.ts';
+/** A host that runs a program with outputs, as its users see it. */
 import type { Journal } from '../journal.ts';
+import { formatQuery, type Output, type Program, type Query, type ReadFreshness } from '../outputs/output.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
-import { ENDPOINTS } from './store.ts';
+import { connect } from './users.ts';
 
-export const SERVICES = ['web', 'api', 'cache', 'db'] as const;
+/** What a reader may lose the permission for. `details` is the `json` layout, and `holds` the markers or overrides. */
+export type Denial = 'everything' | 'details' | 'holds';
 
-export interface OutputContext {
-  readonly client: Client;
-  readonly log: Logger;
-  /** Outlives the process. */
-  readonly storage: { load(): Promise<unknown>; save(state: unknown): Promise<void> };
-  /** Reports the ports that the output lists for a service, or for `lock`. */
-  show(name: string, ports: readonly number[]): void;
+/** One list of one output. */
+export interface Answer {
+  readonly output: Output;
+  readonly query: Query;
+  /** Undefined until the first one since the latest start. */
+  ports: readonly number[] | undefined;
+  onChange(): void;
 }
-
-/** Starts an output. The result returns the freshness of the list `name`, or undefined if there is no such list yet. */
-export type Output = (context: OutputContext) => (name: string) => Freshness | undefined;
 
 export class Reader {
   readonly name: string;
   readonly ip: string;
-  /** Since the latest start. */
-  readonly lists = new Map<string, readonly number[]>();
+  readonly program: Program;
+  readonly answers: readonly Answer[];
   /** Undefined while the reader is not running. */
   startedMs: number | undefined;
-  freshnessOf: ReturnType<Output> = () => undefined;
-  onChange = (): void => {};
-  readonly #output: Output;
+  /** Stays until the reader must have noticed the return of the permission. */
+  denial: Denial | undefined;
+  freshnessOf: ReadFreshness = () => undefined;
   readonly #journal: Journal;
   #process: Process | undefined;
   #saved: string | undefined;
 
-  constructor(name: string, ip: string, output: Output, journal: Journal) {
-    this.name = name;
+  constructor(program: Program, ip: string, journal: Journal) {
+    this.name = program.name;
     this.ip = ip;
-    this.#output = output;
+    this.program = program;
+    this.answers = program.outputs.flatMap((output) =>
+      output.queries.map((query) => ({ output, query, ports: undefined, onChange() {} })),
+    );
     this.#journal = journal;
   }
 
   async start(): Promise<void> {
     this.#process = new Process(this.ip);
     this.freshnessOf = await this.#process.call(() =>
-      this.#output({
-        client: new Client({ endpoints: ENDPOINTS, author: '' }),
+      this.program.start({
+        client: connect(this.name),
         log: this.#journal.logger(this.name),
         storage: {
           load: async () => (this.#saved === undefined ? undefined : JSON.parse(this.#saved)),
@@ -53,11 +52,7 @@ export class Reader {
             this.#saved = JSON.stringify(state);
           },
         },
-        show: (name, ports) =>
-          this.#show(
-            name,
-            ports.toSorted((a, b) => a - b),
-          ),
+        show: (output, query, ports) => this.#show(output, query, ports),
       }),
     );
     this.startedMs = nowMs();
@@ -66,13 +61,16 @@ export class Reader {
   kill(): void {
     this.#process?.kill();
     this.startedMs = undefined;
-    this.lists.clear();
+    for (const answer of this.answers) answer.ports = undefined;
   }
 
-  #show(name: string, ports: readonly number[]): void {
-    if (this.lists.get(name)?.join() === ports.join()) return;
-    this.lists.set(name, ports);
-    this.#journal.note(this.name, `${name} = [${ports.join(' ')}]`);
-    this.onChange();
+  #show(output: Output, query: Query, unsorted: readonly number[]): void {
+    const answer = this.answers.find((each) => each.output === output && each.query === query);
+    // A renamed host registers each address twice.
+    const ports = [...new Set(unsorted)].sort((a, b) => a - b);
+    if (answer === undefined || answer.ports?.join() === ports.join()) return;
+    answer.ports = ports;
+    this.#journal.note(output.name, `${formatQuery(query)} = [${ports.join(' ')}]`);
+    answer.onChange();
   }
 }

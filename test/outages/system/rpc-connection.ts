@@ -1,21 +1,29 @@
 /** The store's end of a simulated connection: passes requests to the real RPC handlers. */
 import { RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import type { CallContext, Method, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { addPrefix, PREFIX_BYTES } from '../../../lib/grpc/framing/prefix.ts';
 import type { Frame, Headers } from '../platform/http2-session.ts';
 import type { Peer, Pipe } from '../platform/network.ts';
 import type { Process } from '../platform/scheduler.ts';
+import { LaggingWatches, type WatchLag } from './watch-lag.ts';
+
+export interface ConnectionHooks {
+  onRequest(): void;
+  /** The keys whose watch events are late. */
+  readonly lag: WatchLag | undefined;
+}
 
 export class RpcConnection implements Peer {
   readonly process: Process;
   readonly #methods: readonly Method[];
   readonly #out: Pipe;
-  readonly #onRequest: () => void;
+  readonly #hooks: ConnectionHooks;
   readonly #calls = new Map<number, StreamHandler<Uint8Array>>();
 
-  constructor(process: Process, methods: readonly Method[], out: Pipe, onRequest: () => void) {
-    this.#onRequest = onRequest;
+  constructor(process: Process, methods: readonly Method[], out: Pipe, hooks: ConnectionHooks) {
+    this.#hooks = hooks;
     this.process = process;
     this.#methods = methods;
     this.#out = out;
@@ -28,7 +36,7 @@ export class RpcConnection implements Peer {
       return;
     }
     const call = this.#calls.get(frame.id);
-    if (frame.type === 'data') this.#onRequest();
+    if (frame.type === 'data') this.#hooks.onRequest();
     if (frame.type === 'headers') this.#open(frame.id, frame.headers);
     else if (frame.type === 'data') call?.message(frame.bytes.subarray(PREFIX_BYTES));
     else if (frame.type === 'end') call?.halfClose();
@@ -55,11 +63,15 @@ export class RpcConnection implements Peer {
     };
     let hasResponded = false;
     let isOver = false;
+    const watches = method.path === rpcs.watch.path ? new LaggingWatches() : undefined;
     const send = (response: object): boolean => {
       if (isOver) return true;
       if (!hasResponded) this.#send({ type: 'headers', id, headers: RESPONSE_HEADERS });
       hasResponded = true;
-      this.#send({ type: 'data', id, bytes: addPrefix(encode(method.response, response)) });
+      const bytes = encode(method.response, response);
+      const deliver = () => this.#send({ type: 'data', id, bytes: addPrefix(bytes) });
+      if (watches === undefined) deliver();
+      else watches.send(bytes, this.#hooks.lag, deliver);
       return true;
     };
     const end = (error?: RosterError): void => {

@@ -14,12 +14,15 @@ import { defaults } from '../../../core/wire/binary.ts';
 import { Member } from '../../../core/wire/messages.ts';
 import { rpcContext } from '../../../server/api/rpc/context.ts';
 import { allMethods } from '../../../server/api/rpc/methods.ts';
+import type { Passwords } from '../../../server/api/security/passwords.ts';
+import { Security } from '../../../server/api/security/security.ts';
 import { RunningClock } from '../../../server/programs/serve/running-clock.ts';
 import { calledBack } from '../../../server/storage/disk/called-back.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
-import { listen } from '../platform/network.ts';
+import { canReach, listen } from '../platform/network.ts';
 import { Process } from '../platform/scheduler.ts';
 import { RpcConnection } from './rpc-connection.ts';
+import type { WatchLag } from './watch-lag.ts';
 
 export const STORE_HOST = '10.0.0.1';
 const PORT = 2379;
@@ -42,8 +45,19 @@ const emptyLog = (start: number): RecoveredLog => ({
   entries: [],
 });
 
+/** Without bcrypt, whose thread would finish at an arbitrary virtual time. */
+const PLAIN_PASSWORDS: Passwords = {
+  hash: (password, done) => void setImmediate(() => done(Buffer.from(password))),
+  compare: (password, hash, done) => void setImmediate(() => done(Buffer.from(hash ?? []).toString() === password)),
+  isOverloaded: () => false,
+  async close() {},
+};
+
 export class Store {
   isServing = false;
+  /** The quota is exhausted. */
+  isFull = false;
+  lag: WatchLag | undefined;
   /** Unary calls and messages on streams. */
   requests = 0;
   #disk = new MemoryDisk();
@@ -55,15 +69,32 @@ export class Store {
     return this.#machine.store.revision;
   }
 
+  get hasAuth(): boolean {
+    return this.#machine.auth.enabled;
+  }
+
   /** The value that a client would read. */
   get(key: string): string | undefined {
     const found = this.#machine.store.at(key, this.revision);
     return found && Buffer.from(found.value).toString();
   }
 
+  /** In hexadecimal, as in a marker. */
+  leaseOf(key: string): string | undefined {
+    return this.#machine.store.at(key, this.revision)?.lease.toString(16);
+  }
+
   count(prefix: string): number {
     const found = this.#machine.store.range(prefix, prefixEnd(prefix));
     return typeof found === 'string' ? 0 : found.kvs.length;
+  }
+
+  isReachableFrom(ip: string): boolean {
+    return this.isServing && canReach(ip, STORE_HOST);
+  }
+
+  onRequest(): void {
+    this.requests++;
   }
 
   async start(): Promise<void> {
@@ -147,17 +178,18 @@ export class Store {
     const node = new Node(nodeConfig(IDENTITY.memberId), world, { ...this.#log, entries: [...this.#log.entries] });
     machine.onWork = () => node.requestWork();
     const limits = { maxTxnOps: 128, maxRequestBytes: 1_500_000 };
-    const methods = allMethods(rpcContext({ identity: IDENTITY, node, machine, limits }));
+    const security = new Security({ node, machine, passwords: PLAIN_PASSWORDS });
+    const quota = { bytesMax: 0, fits: () => !this.isFull, raise: (done: () => void) => done() };
+    const methods = allMethods(rpcContext({ identity: IDENTITY, node, machine, limits, security, quota }));
     node.start();
+    security.start();
     setInterval(() => {
       node.tick();
       machine.hub.tick();
     }, TICK_MS);
     await calledBack((done) => node.linearizableRead(done));
     this.#machine = machine;
-    process.onExit.add(
-      listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, () => this.requests++)),
-    );
+    process.onExit.add(listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, this)));
   }
 }
 

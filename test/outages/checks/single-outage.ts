@@ -1,0 +1,46 @@
+/** Recognizes the simplest case, in which no exception applies: one outage of an intact service, and returns from it. */
+import { nowMs } from '../platform/scheduler.ts';
+import { GUARD_MS, READER_MS, RECONNECT_MS, TOGETHER_MS, UNPROVEN_MS } from './bounds.ts';
+import type { InstanceTruth } from './truth.ts';
+import type { View } from './view.ts';
+
+export class SingleOutage {
+  readonly #view: View;
+  /** When the reader last had no reason to remember a missing instance, and the instances at that time. */
+  #intact: { readonly atMs: number; readonly members: readonly InstanceTruth[] } | undefined;
+  #resetMs = Number.NEGATIVE_INFINITY;
+
+  constructor(view: View) {
+    this.#view = view;
+  }
+
+  get isCurrent(): boolean {
+    if (this.#intact === undefined) return false;
+    const { atMs, members } = this.#intact;
+    const elapsedMs = nowMs() - atMs;
+    const expiries = members.map(({ leftMs }) => leftMs).filter((ms) => ms >= atMs);
+    return (
+      this.#view.connectedMs > elapsedMs &&
+      Math.max(...expiries) - Math.min(...expiries) <= TOGETHER_MS &&
+      members.every(({ instance }) => instance.traits.weight !== 0) &&
+      members.every(({ usable, instance }) => usable.ms > elapsedMs || instance.traits.holdMs === 0) &&
+      this.#view.service.every((truth) => truth.registeredMs < atMs || members.includes(truth))
+    );
+  }
+
+  reset(): void {
+    this.#intact = undefined;
+    this.#resetMs = nowMs();
+  }
+
+  update(): void {
+    const { service, connectedMs, reader, isFiltered, query } = this.#view;
+    // `db` also has the leader key, which comes and goes.
+    if (reader.denial !== undefined || query.service === 'db') this.reset();
+    if (isFiltered || connectedMs < RECONNECT_MS || nowMs() - this.#resetMs < UNPROVEN_MS) return;
+    const isSettled = ({ serving, leftMs, registeredMs, twin }: InstanceTruth) =>
+      leftMs < nowMs() - GUARD_MS - READER_MS && twin === undefined && (serving.ms >= READER_MS || registeredMs < 0);
+    if (service.every(isSettled))
+      this.#intact = { atMs: nowMs(), members: service.filter(({ serving }) => serving.ms >= 0) };
+  }
+}
