@@ -59,7 +59,7 @@ export class HeldKeys {
     const stored = toStoredValue(kv);
     if (!isTracked) {
       if (readRegistration(key, stored) instanceof InvalidRecord) return;
-      this.#trackSiblings(key);
+      this.#trackSiblings(key, isReset);
     }
     this.#reader.put(key, stored, isReset);
   }
@@ -93,10 +93,10 @@ export class HeldKeys {
   }
 
   /** Instances without a lease count toward the size of the list. */
-  #trackSiblings({ prefix, name, id: own }: InstanceKey): void {
+  #trackSiblings({ prefix, name, id: own }: InstanceKey, isReset: boolean): void {
     for (const { name: id, value } of this.#parts.tree.node(prefix + name)?.children?.values() ?? []) {
       if (typeof value === 'string' && id !== own)
-        this.#reader.put({ prefix, name, id }, { value, lease: '0', created: 0, modified: 0 });
+        this.#reader.put({ prefix, name, id }, { value, lease: '0', created: 0, modified: 0 }, isReset);
     }
   }
 
