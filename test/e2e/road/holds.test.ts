@@ -191,6 +191,25 @@ it.skipIf(!hasRelease(VERSION_0_3))('works with the agents and readers of 0.3.0'
   ]);
 });
 
+it.skipIf(!hasRelease(VERSION_0_3))('continues a hold from the state directories of 0.3.0, and back', async () => {
+  const old = buildRelease(VERSION_0_3);
+  cleanups.push(old.remove);
+  const { agent } = await startHost('web');
+  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
+  for (const [index, main] of [old.main, rosterMain, old.main].entries()) {
+    const [renderer, dns] = await Promise.all([
+      startRenderer(['--state-dir', join(folder, 'renderer')], '', main),
+      startDns(['--state-dir', join(folder, 'agent')], main),
+    ]);
+    await expect.poll(() => Promise.all([renderer.list(), dns.has('web')])).toEqual(['web', true]);
+    if (index === 0) await agent.end('SIGKILL');
+    for (const { actor } of [renderer, dns]) {
+      await actor.says('holding those that are reachable');
+      await actor.end('SIGTERM');
+    }
+  }
+});
+
 it.skipIf(TIER !== 'soak' || !hasRelease(VERSION_0_2))('works with 0.2.0, which holds nothing', async () => {
   await expect.poll(await killMixedAgents(VERSION_0_2, 1)).toEqual([
     ['new', true, false],
