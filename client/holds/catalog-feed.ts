@@ -8,10 +8,12 @@
 import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { within } from '../../lib/host/wait.ts';
-import { type InstanceKey, splitInstanceKey } from '../../model/holds/catalog-state.ts';
+import { onAbort, within } from '../../lib/host/wait.ts';
+import { type InstanceKey, readRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
 import type { Registration, TrackedInstance } from '../../model/holds/tracked-instance.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { DENIED_RETRY_MS, isDenial } from '../denial.ts';
 import { prefixRange } from '../key.ts';
@@ -92,6 +94,10 @@ export class CatalogFeed {
     return this.#layouts.some(({ access, isOptional }) => access === 'denied' && !isOptional);
   }
 
+  get isRevoked(): boolean {
+    return this.#layouts.some(({ access }) => access === 'revoked');
+  }
+
   /** The revision of the latest update. */
   get revision(): number {
     return Math.max(...this.#layouts.map(({ updated }) => updated));
@@ -100,6 +106,18 @@ export class CatalogFeed {
   /** Whether the catalog has the records of this layout, if only stale ones. */
   includes(root: string): boolean {
     return this.#layouts.some((each) => each.root === root && (each.access === 'listed' || each.access === 'revoked'));
+  }
+
+  /** Whether the list has an instance whose tags and attributes may be in a layout that the reader cannot see. */
+  hidesDetails({ instances }: InstanceList): boolean {
+    return this.#layouts.some(({ root, access, revision }) => {
+      if (access === 'listed') return false;
+      const records = [...instances.values()].filter(({ isMissing }) => !isMissing).map(({ record }) => record);
+      const bare = records.filter(({ layout, prefix }) => layout === 'address' && prefix !== root);
+      if (access === 'revoked') return bare.some(({ modified }) => modified > revision);
+      // A saved list with any document was saved by a reader that could see them all.
+      return bare.length > 0 && bare.length === records.length;
+    });
   }
 
   /** Runs until `signal` fires, by default until {@link close}. */
@@ -133,10 +151,17 @@ export class CatalogFeed {
       return this.isAnswered || this.#parts.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
     };
     const toleratesDenial = layout.isOptional || this.#parts.onDenied !== undefined;
-    const options = { ...mirrorOptions, signal, source: layout, onError, ...(toleratesDenial && { onDenied }) };
+    const options = { ...mirrorOptions, source: layout, onError, ...(toleratesDenial && { onDenied }) };
     while (!signal.aborted) {
-      for await (const update of mirror(reader.client, range, options)) {
-        // After a revocation, only a new list restores the records that were dropped in the meantime.
+      // After a revocation, only a new list restores the records that were dropped in the meantime.
+      const relist = new AbortController();
+      const forget = onAbort(signal, () => relist.abort());
+      const onConfirmed = (): void => {
+        mirrorOptions.onConfirmed?.();
+        // Not at once, because it may be a list that has been confirmed.
+        if (layout.access === 'revoked') setImmediate(() => layout.access === 'revoked' && relist.abort());
+      };
+      for await (const update of mirror(reader.client, range, { ...options, signal: relist.signal, onConfirmed })) {
         if (signal.aborted || (layout.access === 'revoked' && update.kind !== 'list')) break;
         this.#apply(layout, update);
         onAnswer?.();
@@ -144,6 +169,7 @@ export class CatalogFeed {
         layout.updated = layout.revision;
         await this.#notify();
       }
+      forget();
     }
     cancelRereads(layout);
     mirrorOptions.tracker.forget(layout);
@@ -161,11 +187,20 @@ export class CatalogFeed {
     for (const [key, { records, instance }] of this.#instancesIn(layout)) {
       // The record that another layout has deleted may be back, and then this one still has the details.
       const isOutdated = layout.tombstones.has(formatKey(key)) && (records.length === 1 || instance.state !== 'up');
-      if (isOutdated || (access === 'denied' && layout.isOptional)) reader.state.delete(key);
+      if (isOutdated) reader.state.delete(key);
     }
     layout.tombstones.clear();
+    this.#dropDenied();
     if (access === 'denied' && !layout.isOptional) onDenied?.(formatDirectory(layout.root, this.name));
     void this.#notify();
+  }
+
+  /** Not before the required layouts are listed: a reader that is denied everything keeps its saved lists whole. */
+  #dropDenied(): void {
+    if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
+    for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
+      for (const [key] of this.#instancesIn(layout)) this.#parts.reader.state.delete(key);
+    }
   }
 
   #apply(layout: LayoutState, update: MirrorUpdate): void {
@@ -202,6 +237,7 @@ export class CatalogFeed {
       if (isReset) onLost?.(tracked);
       this.#delete(key, revision);
     }
+    this.#dropDenied();
     const directory = formatDirectory(layout.root, this.name);
     skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
   }
@@ -223,6 +259,8 @@ export class CatalogFeed {
     const text = formatKey(key);
     // The successor of a usable record cannot bring the instance back, and may remove it.
     if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#recordAt(key)?.instance.state !== 'up') {
+      const record = readRegistration(key, toStoredValue(kv));
+      if (!(record instanceof InvalidRecord)) reader.state.skip(record);
       void this.#reread(layout, key, kv.mod_revision);
       return;
     }

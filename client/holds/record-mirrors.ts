@@ -16,6 +16,9 @@ import { followLostMarkers } from './lost-markers.ts';
 /** For more services, the whole prefixes are mirrored instead. */
 export const SEPARATE_SERVICES_MAX = 16;
 
+/** Permissions are granted one by one, so saved holds outlast the first denial by this long. */
+const GRANT_GRACE_MS = 5_000;
+
 export interface RecordMirrorParts {
   readonly client: MirrorClient;
   readonly state: CatalogState;
@@ -65,9 +68,16 @@ export class RecordMirrors {
 
   async #run(range: RecordRange, signal: AbortSignal): Promise<void> {
     const { client, state, tracker, onChange, onDenied } = this.#parts;
+    let hasGrace = this.#resumedFromMs !== undefined;
     const deny = (): number => {
-      state.records.deny(range);
       onDenied(range.prefix);
+      if (hasGrace) {
+        hasGrace = false;
+        state.records.deny(range);
+        return GRANT_GRACE_MS;
+      }
+      state.suspendHolds(range);
+      onChange();
       return DENIED_RETRY_MS;
     };
     const onError = ({ code }: RosterError): void => {

@@ -130,18 +130,18 @@ export class ServiceCatalog {
       return false;
     }
     if (feed.isDenied) throw denied(formatDirectory(ROOTS.address, name), 'cannot list the instances');
+    // The template may filter by itself, and its file was made with the details.
+    if (feed.isRevoked && this.#reader.state.lists(name).some((list) => feed.hidesDetails(list))) {
+      throw denied(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
+    }
     const isSeen = name === ALL_SERVICES ? this.#seen.size > 0 : this.#seen.has(name);
-    if (!isSeen) this.expectDetails(name, 'cannot confirm that there are no instances');
-    return true;
+    if (isSeen || this.hasDetails(name)) return true;
+    throw denied(formatDirectory(ROOTS.json, name), 'cannot confirm that there are no instances');
   }
 
-  /** Throws unless the `json` layout is readable. */
-  expectDetails(name: string, problem: string): void {
-    if (!this.hasDetails(name)) throw denied(formatDirectory(ROOTS.json, name), problem);
-  }
-
-  /** Called when a template filters the service by tag or attribute. */
+  /** Called when a template filters the service by tag or attribute. Throws unless the `json` layout is readable. */
   noteFilter(name: string): void {
+    if (!this.hasDetails(name)) throw denied(formatDirectory(ROOTS.json, name), 'cannot filter the instances');
     if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#givesUp);
   }
 

@@ -65,10 +65,7 @@ export class ServiceReader implements ServiceSource {
   }
 
   #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery): ServiceInstance[] {
-    if (tags.length + attrs.length > 0) {
-      catalog.expectDetails(name, 'cannot filter the instances');
-      catalog.noteFilter(name);
-    }
+    if (tags.length + attrs.length > 0) catalog.noteFilter(name);
     const tagTests = tags.map((tag) => {
       const hasTag = (instance: Instance): boolean => instance.tags.includes(tag);
       if (catalog.select(name, hasTag).some(hasTag)) return hasTag;

@@ -135,6 +135,15 @@ export class CatalogState {
     this.#touch(list, tracked);
   }
 
+  /** For a record that a lagging watch delivers although the store no longer has it. It is never listed as registered. */
+  skip(record: Registration): void {
+    const list = this.findList({ prefix: record.prefix, name: record.instance.name });
+    const tracked = list?.instances.get(record.instance.id);
+    if (list === undefined || tracked === undefined) return;
+    tracked.skipTo(record);
+    this.#touch(list, tracked);
+  }
+
   /** Finds or adds the instance of a record, without storing the record. */
   track(record: Registration): [InstanceList, TrackedInstance] {
     const { name, id } = record.instance;
@@ -200,6 +209,12 @@ export class CatalogState {
     return lost;
   }
 
+  /** Hides the saved holds of a range that has never been readable, because nothing would end them. */
+  suspendHolds(range: RecordRange): void {
+    this.records.suspend(range);
+    for (const list of this.lists(range.name)) this.#touch(list);
+  }
+
   retract(lost: LostMarker): void {
     if (!isStillLost(lost)) return;
     lost.tracked.setMarkState('retracted');
@@ -240,12 +255,13 @@ export class CatalogState {
       this.#addresses.add(list, tracked);
     }
     for (const duplicate of this.#addresses.findDuplicates(list, dirty, nowMs)) duplicate.supersede(nowMs);
-    for (const tracked of list.applyRules(this.records.describeList(list.name), arrived, nowMs)) dirty.add(tracked);
+    const facts = this.records.describeList(list.name);
+    for (const tracked of list.applyRules(facts, arrived, nowMs)) dirty.add(tracked);
 
     const timed = this.#timed.get(list) ?? new Set<TrackedInstance>();
     for (const tracked of dirty) {
       const isReleased = !list.has(tracked);
-      const change = tracked.publish(isReleased);
+      const change = tracked.publish(isReleased || (facts.isSuspended && tracked.isMissing));
       if (change !== undefined) changes.push(change);
       if (isReleased) this.#addresses.delete(tracked, tracked.instance);
       if (!isReleased && Number.isFinite(tracked.dueMs)) timed.add(tracked);

@@ -23,13 +23,15 @@ export interface RecordRange {
 export const formatRange = ({ prefix, name }: RecordRange): string =>
   name === ALL_SERVICES ? prefix : `${prefix}${name}/`;
 
+type Access = 'listed' | 'denied' | 'suspended';
+
 export class HoldRecords {
   /** Values by service and ID. Markers are parsed on demand, because most are read once. */
   readonly #values: Readonly<Record<RecordPrefix, Map<string, Map<string, string>>>> = {
     [MARKERS_PREFIX]: new Map(),
     [OVERRIDES_PREFIX]: new Map(),
   };
-  readonly #access = new Map<string, 'listed' | 'denied'>();
+  readonly #access = new Map<string, Access>();
   /** By `<name>/<id>`, oldest first. */
   readonly #deleted = new Map<string, string>();
   /** By service. It outlasts the key, so that an earlier `forget` has no effect when a restore brings it back. */
@@ -60,6 +62,11 @@ export class HoldRecords {
     this.#access.set(formatRange(range), 'denied');
   }
 
+  /** Like {@link deny}, for a range that has never been readable. Lasts until it is listed. */
+  suspend(range: RecordRange): void {
+    this.#access.set(formatRange(range), 'suspended');
+  }
+
   /** The permission has been granted again. */
   confirm(range: RecordRange): void {
     if (this.#access.get(formatRange(range)) === 'denied') this.#access.set(formatRange(range), 'listed');
@@ -79,8 +86,11 @@ export class HoldRecords {
   }
 
   describeList(name: string): ListFacts {
+    const access = RECORD_PREFIXES.map((prefix) => this.#accessTo(prefix, name));
+    const isSuspended = access.includes('suspended');
     return {
-      isInformed: RECORD_PREFIXES.every((prefix) => this.#accessTo(prefix, name) !== 'denied'),
+      isInformed: !isSuspended && !access.includes('denied'),
+      isSuspended,
       isDrained: (id) => isDraining(this.#values[OVERRIDES_PREFIX].get(name)?.get(id)),
     };
   }
@@ -95,7 +105,7 @@ export class HoldRecords {
     if (this.#deleted.size > DELETED_MARKERS_MAX) this.#deleted.delete(oldest);
   }
 
-  #accessTo(prefix: RecordPrefix, name: string): 'listed' | 'denied' | undefined {
+  #accessTo(prefix: RecordPrefix, name: string): Access | undefined {
     return this.#access.get(prefix) ?? this.#access.get(formatRange({ prefix, name }));
   }
 }

@@ -185,14 +185,14 @@ export class InstanceList {
     for (const each of rules.findDisplaced(held, [...this.baseline.values()], serving)) this.release(each);
   }
 
-  /** An unneeded reserve has been replaced and is released, unless the release of others may have ended the shortage. */
+  /** An unneeded reserve has been replaced and is released, unless the shortage may have ended because others' holds did. */
   #applyReserves(minority: TrackedInstance[], serving: readonly Instance[], hasExpiry: boolean, nowMs: number): void {
     if (minority.length === 0) return;
     const needed = rules.findNeeded(minority, serving, hasExpiry);
-    const hasRelease = this.#held.some((each) => !this.has(each));
+    const hasHoldEnded = this.#held.some((each) => !this.has(each) || !each.isMissing);
     for (const each of minority) {
       if (needed.has(each)) each.apply({ kind: 'shortage', nowMs, needsProbe: this.needsProbe(each) });
-      else if (each.state.kind === 'recentReserve' && hasRelease) each.apply({ kind: 'unneeded' });
+      else if (each.state.kind === 'recentReserve' && hasHoldEnded) each.apply({ kind: 'unneeded' });
       else if (each.isReserve) this.release(each);
     }
   }

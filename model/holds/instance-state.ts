@@ -17,7 +17,7 @@
  * - another instance takes its address (address-index.ts);
  * - a probe is refused (`CatalogState.noteProbe`);
  * - it is `held` and all its groups are full again, or is a reserve and no group needs it (list-rules.ts). A
- *   `recentReserve` that is unneeded because others were released goes back to `removed` instead.
+ *   `recentReserve` that is unneeded because other holds have ended goes back to `removed` instead.
  *
  * Invariants:
  *
@@ -78,7 +78,7 @@ export type InstanceEvent =
   | { readonly kind: 'missing'; readonly nowMs: number }
   /** Its time in the current state is over. */
   | { readonly kind: 'aged' }
-  /** Other missing instances have been released, and none of its groups has a shortage any longer. */
+  /** Other instances have returned or been released, and none of its groups has a shortage any longer. */
   | { readonly kind: 'unneeded' }
   | { readonly kind: 'probed'; readonly isOpen: boolean };
 

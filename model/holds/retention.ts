@@ -17,6 +17,8 @@ export interface HoldPolicy {
 export interface ListFacts {
   /** False if the reader cannot read the markers or overrides, and so could hold a deregistered or drained instance. */
   readonly isInformed: boolean;
+  /** It has been denied them since it started. Saved holds are not listed until it can check them. */
+  readonly isSuspended: boolean;
   isDrained(id: string): boolean;
 }
 
@@ -27,6 +29,7 @@ export function needsProbe({ mark }: TrackedInstance, { isProbing }: HoldPolicy)
 /** Whether the instance takes part in the rules of list-rules.ts. */
 export function isHoldable(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy, nowMs: number): boolean {
   const { state, mark, instance } = tracked;
+  if (facts.isSuspended) return false;
   if (state.kind === 'held' || state.kind === 'agedReserve') return true;
   if (mark === undefined || !facts.isInformed || nowMs >= heldUntilMs(tracked, policy)) return false;
   return !needsProbe(tracked, policy) || (instance.protocol === 'tcp' && instance.port !== 0);

@@ -192,6 +192,12 @@ export class TrackedInstance {
     this.#records = this.#records.filter((record) => record.prefix !== prefix);
   }
 
+  /** Takes over the lease of a later registration that has ended too, so that its marker counts. */
+  skipTo(record: Registration): void {
+    const isSame = isUsable(record.instance) && formatEndpoint(record.instance) === formatEndpoint(this.instance);
+    if (isSame && this.#records.length === 0) this.#lastRecords = [record];
+  }
+
   supersede(nowMs: number): void {
     this.#supersededMs = nowMs;
   }
@@ -217,9 +223,9 @@ export class TrackedInstance {
   }
 
   /** Returns the change, if listeners must be told of one. */
-  publish(isReleased: boolean): InstanceChange | undefined {
+  publish(isExcluded: boolean): InstanceChange | undefined {
     const before = this.#published;
-    const isVisible = !isReleased && (!this.isMissing || (this.isHeld && !this.isHidden));
+    const isVisible = !isExcluded && (!this.isMissing || (this.isHeld && !this.isHidden));
     this.#published = isVisible ? this.view : undefined;
     return this.#published === before ? undefined : [before, this.#published];
   }

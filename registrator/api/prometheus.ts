@@ -4,7 +4,7 @@
  */
 import { Hono } from 'hono';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
-import type { Catalog } from '../catalog/catalog.ts';
+import { type Catalog, DETAILS_DENIED } from '../catalog/catalog.ts';
 
 /** Limit on the wait for the first list of services, in milliseconds. */
 const LIST_WAIT_MS = 5_000;
@@ -20,6 +20,8 @@ export function prometheusTargets(catalog: Catalog): Hono {
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
     await catalog.demand(service);
+    if ((tag !== undefined || catalog.isRevoked) && catalog.hidesDetails(service))
+      return context.text(`${DETAILS_DENIED}\n`, 503);
     const found = catalog.all(
       ({ name, port, protocol, tags, consul }) =>
         !consul?.isUnresolved &&

@@ -44,6 +44,9 @@ export interface CatalogOptions {
   };
 }
 
+export const DETAILS_DENIED =
+  "cannot read tags and metadata: the agent's user needs read permission on the json layout (/catalog/)";
+
 export const findRequiredRoot = (roots: readonly CatalogRoot[]): string =>
   roots.find(({ isImplicit }) => !isImplicit)!.root;
 
@@ -116,6 +119,10 @@ export class Catalog implements ServiceLookup {
     return this.#feed.isDenied;
   }
 
+  get isRevoked(): boolean {
+    return this.#feed.isRevoked;
+  }
+
   get isEmpty(): boolean {
     return this.#reader.state.lists(this.#feed.name).length === 0;
   }
@@ -126,6 +133,12 @@ export class Catalog implements ServiceLookup {
 
   knows(): boolean {
     return this.#revision > 0 && !this.isDenied;
+  }
+
+  /** Without a name: of any service. */
+  hidesDetails(name?: string): boolean {
+    const lists = name === undefined ? this.#reader.state.lists() : this.#listsNamed(name);
+    return lists.some((list) => this.#feed.hidesDetails(list));
   }
 
   subscribe(name: string, listener: () => void): () => void {

@@ -91,6 +91,10 @@ export class OnDemandCatalog implements ServiceLookup {
     return !isServiceName(name) || (this.#watched.get(name)?.catalog.knows() ?? false);
   }
 
+  hidesDetails(name: string): boolean {
+    return this.#watched.get(name)?.catalog.hidesDetails(name) ?? false;
+  }
+
   demand(name: string): Promise<void> | undefined {
     const starting = this.#use(name)?.starting;
     if (starting === undefined || this.#waiting >= WAITING_MAX) return undefined;

@@ -11,6 +11,8 @@ export interface ServiceLookup {
   readonly isPartial: boolean;
   /** Whether the service has been listed. Until then, an empty result says nothing about it. */
   knows(name: string): boolean;
+  /** Whether a denial hides tags of the service, so that a filter could miss instances. */
+  hidesDetails(name: string): boolean;
   /** Must be called when a client asks for a service. The answer waits for the promise, if there is one. */
   demand(name: string): Promise<void> | undefined;
   /** Calls `listener` when the service becomes known or may have changed, until the returned function is called. */

@@ -75,6 +75,8 @@ export class Zone {
     const { isPartial, revision } = this.#catalog;
     if (isPartial && (parsed.kind === 'node' || namesServers(parsed))) return REFUSED;
     if (parsed.kind === 'service' ? !this.#catalog.knows(parsed.name) : revision === 0 && !isPartial) return SERVFAIL;
+    const needsDetails = parsed.kind === 'service' && (parsed.tag || parsed.protocol === 'udp');
+    if (needsDetails && this.#catalog.hidesDetails(parsed.name)) return SERVFAIL;
     const lookup = this.#find(parsed);
     if (lookup === undefined) {
       // The address may belong to a service that is not watched.

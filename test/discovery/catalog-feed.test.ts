@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { WatchItem } from '../../client/api.ts';
 import { Service } from '../../client/discovery/service.ts';
+import type { CatalogStorage } from '../../client/holds/catalog-storage.ts';
 import { Client } from '../../client/index.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
@@ -12,12 +13,18 @@ import { isUsable } from '../../model/services/catalog.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { prometheusTargets } from '../../registrator/api/prometheus.ts';
 import { Catalog } from '../../registrator/catalog/catalog.ts';
+import { NodeDirectory } from '../../registrator/catalog/nodes.ts';
+import { catalogRoutes } from '../../registrator/consul/catalog/routes.ts';
+import { Waits } from '../../registrator/consul/waits.ts';
+import { Zone } from '../../registrator/dns/zone.ts';
 import { defaultLayouts } from '../../registrator/write/layouts.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startRoster } from '../support/roster.ts';
 
 const [ADDRESS, JSON_LAYOUT] = ['/services/', '/catalog/'];
+const REJECTED = { cause: 'rejected' };
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 10 });
 
 let store: Awaited<ReturnType<typeof startRoster>>;
@@ -148,7 +155,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     const shows = (list: string) => poll(() => lists.at(-1)).toBe(list);
     const isRejected = async () => {
       const freshness = await opening;
-      await poll(freshness).toMatchObject({ cause: 'rejected' });
+      await poll(freshness).toMatchObject(REJECTED);
     };
     return { lists, shows, opening, isRejected };
   }
@@ -231,6 +238,27 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await shows('Ba');
   });
 
+  it('holds an instance that expired twice while the watch of the addresses lagged', async () => {
+    const { client, pause } = createLaggingClient();
+    await register('a');
+    const { shows, lists } = read(client);
+    await shows('A');
+    const resume = pause(ADDRESS);
+    for (const _round of [1, 2]) {
+      lease = (await root.leaseGrant(600)).ID;
+      await register('a');
+      await root.leaseRevoke(lease);
+    }
+    lease = (await root.leaseGrant(600)).ID;
+    await root.put(`${JSON_LAYOUT}${name}/b`, JSON.stringify({ ...addressOf('b'), weight: 0, tags: ['blue'] }));
+    await poll(() => lists.at(-1)).toContain('B');
+    resume();
+    await root.put(`${ADDRESS}${name}/c`, Object.values(addressOf('c')).join(':'));
+    await poll(() => lists.at(-1)).toContain('c');
+    await remove(ADDRESS, 'c');
+    await poll(() => lists.at(-1)?.toUpperCase()).toBe('AB');
+  });
+
   it('needs one list and one watch per layout for a drain', async () => {
     const { client, calls } = createLaggingClient();
     await register('a', 'b');
@@ -280,6 +308,20 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['A', 'Ab', 'Abc']);
   });
 
+  it('follows the documents again after a grant, although none has changed', async () => {
+    await putDocument('a');
+    await putAddress('a');
+    const { shows, isRejected, opening } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    await shows('A');
+    await revoke(JSON_LAYOUT);
+    await isRejected();
+    await grant(JSON_LAYOUT);
+    await poll(await opening).toMatchObject({ state: 'current' });
+    await remove(ADDRESS, 'a');
+    await putAddress('b');
+    await shows('Ab');
+  });
+
   it('keeps its list when both layouts are revoked', async () => {
     await register('a');
     const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
@@ -308,6 +350,112 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     for (const prefix of [JSON_LAYOUT, ADDRESS]) await grant(prefix);
     await shows('A');
   });
+});
+
+function startCatalog(client: KeyCalls, storage?: CatalogStorage): Catalog {
+  const catalog = new Catalog(client, defaultLayouts(), silentLogger, { hold: { probe: false, storage } });
+  onTestFinished(() => catalog.close());
+  catalog.start();
+  return catalog;
+}
+
+function serveConsul(catalog: Catalog, client: Client) {
+  const nodes = new NodeDirectory(catalog, { client, log: silentLogger });
+  onTestFinished(() => nodes.close());
+  return catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { async checkLocal() {} } });
+}
+
+describe('an agent that restarts with a saved catalog', () => {
+  const saved = new Map<string, unknown>();
+  const storage = {
+    load: async () => saved.get(name),
+    save: async (catalog: unknown) => void saved.set(name, catalog),
+  };
+
+  it('keeps its documents if it has no permission at all', async () => {
+    // Without a marker, an instance has no grace period for its details.
+    await putDocument('a');
+    await putAddress('a');
+    await putAddress('z');
+    const first = startCatalog(root, storage);
+    await first.listed();
+    await first.close();
+    const second = startCatalog(await connectWith(), storage);
+    await poll(() => [second.freshness, second.instancesOf(name).length]).toMatchObject([REJECTED, 2]);
+    expect(second.instancesOf(name)).toMatchObject([{ id: 'a', tags: ['blue'] }, { id: 'z' }]);
+    expect(second.hidesDetails(name)).toBe(false);
+  });
+
+  it('does not know the tags if it has never been allowed to read them', async () => {
+    await register('a');
+    const client = await connectWith(ADDRESS);
+    const first = startCatalog(client, storage);
+    await first.listed();
+    const consul = serveConsul(first, client);
+    const statuses = ['', '?tag=blue', '?filter=Service.Meta.zone==a', '?filter=blue in Service.Tags'].map(
+      async (query) => (await consul.request(`/v1/health/service/${name}${query}`)).status,
+    );
+    expect(await Promise.all(statuses)).toEqual([200, 500, 500, 500]);
+    await first.close();
+    await revoke(ADDRESS);
+    const second = startCatalog(client, storage);
+    await second.listed();
+    expect(second.hidesDetails(name)).toBe(true);
+  });
+
+  it('holds nothing if it may not read the markers, which could have been deleted', async () => {
+    await register('a');
+    const first = startCatalog(root, storage);
+    await first.listed();
+    await root.leaseRevoke(lease);
+    await poll(() => first.instancesOf(name)).toMatchObject([{ held: true }]);
+    await first.close();
+    const client = await connectWith(ADDRESS, JSON_LAYOUT);
+    await revoke('/_roster/');
+    const second = startCatalog(client, storage);
+    await second.listed();
+    await poll(() => second.instancesOf(name)).toEqual([]);
+  });
+});
+
+it('outputs fail instead of omitting the tags of an instance that is newer than a revocation', async () => {
+  await putAddress('z');
+  await register('a');
+  const client = await connectWith(ADDRESS, JSON_LAYOUT);
+  const catalog = startCatalog(client);
+  const renderer = new ServiceCatalog({ client }, silentLogger, { onTouch() {}, onChange() {} });
+  onTestFinished(() => renderer.close());
+  renderer.request(name);
+  await Promise.all([renderer.load(new AbortController().signal), catalog.listed()]);
+  const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
+  const consul = serveConsul(catalog, client);
+  const ask = async (tag?: string) => {
+    const query = tag === undefined ? '' : `&tag=${tag}`;
+    return [
+      zone.answer({ name: [tag, name, 'service.roster'].filter(Boolean).join('.'), type: 'A' }).rcode,
+      (await consul.request(`/v1/health/service/${name}?passing${query}`)).status,
+      (await prometheusTargets(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
+    ];
+  };
+  const render = () => renderer.request(name);
+
+  await revoke(JSON_LAYOUT);
+  await poll(() => [catalog.freshness, renderer.freshness]).toMatchObject([REJECTED, REJECTED]);
+  expect(await ask('blue')).toEqual(['NOERROR', 200, 200]);
+  expect(render).not.toThrow();
+
+  await register('b');
+  await poll(() => [catalog.instancesOf(name).length, renderer.select(name).length]).toEqual([3, 3]);
+  expect([await ask('blue'), await ask()]).toEqual([
+    ['SERVFAIL', 500, 503],
+    ['NOERROR', 500, 503],
+  ]);
+  expect((await consul.request('/v1/catalog/services')).status).toBe(500);
+  expect(zone.answer({ name: `_${name}._udp.service.roster`, type: 'SRV' }).rcode).toBe('SERVFAIL');
+  expect(render).toThrow(/cannot read the tags and attributes.*permission denied/);
+
+  await grant(JSON_LAYOUT);
+  await poll(() => ask('blue')).toEqual(['NOERROR', 200, 200]);
 });
 
 it('resolve requires permission on each of its prefixes', async () => {

@@ -342,7 +342,14 @@ describe('a minority of expired instances', () => {
     expect(reader.expire('a').wait(2_000).expire('b').probe('a', 'open').list('blue')).toBe('a*');
   });
 
-  it('still counts toward a majority within the minute if it was a reserve in between', () => {
+  it('still counts toward a majority within the minute if it was a reserve until a peer returned', () => {
+    const reader = new Reader('cd');
+    for (const id of 'abe') reader.register(id, { zone: 'x' });
+    expect(reader.expire('ab').wait(1).register('b', { zone: 'x' }).zone('x')).toBe('b e');
+    expect(reader.wait(2_000).expire('cd').probe('a', 'open').list()).toBe('a* b c* d* e');
+  });
+
+  it('still counts toward a majority within the minute if it was a reserve until a peer was released', () => {
     const reader = new Reader('cd');
     for (const id of 'abe') reader.register(id, { zone: 'x' });
     expect(reader.expire('ab').zone('x')).toBe('a* b* e');
@@ -485,6 +492,17 @@ describe('a saved catalog', () => {
     restoreCatalog(next.state, saved as SavedCatalog, () => true, next.now);
     return next;
   };
+
+  it('hides its holds until it may read the markers', () => {
+    const next = restart(new Reader('ab').expire('ab').wait(120_000));
+    const range = { prefix: MARKERS_PREFIX, name: ALL_SERVICES } as const;
+    next.state.replaceRecords(range, []);
+    expect(next.wait(0).list()).toBe('a* b*');
+    next.state.suspendHolds(range);
+    expect([next.state.settle(next.now).changes.length, next.wait(120_000).list()]).toEqual([2, '']);
+    next.state.replaceRecords(range, []);
+    expect([next.state.settle(next.now).changes.length, next.list()]).toEqual([2, 'a* b*']);
+  });
 
   it('resumes holds with their age and the size of the list', () => {
     const next = restart(new Reader('abc').expire('abc').wait(HOLD_MS_MAX - 10));

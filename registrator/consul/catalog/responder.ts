@@ -3,6 +3,7 @@
 import type { Context } from 'hono';
 import { SerialQueue } from '../../api/pacer.ts';
 import { Refusal } from '../../api/refusal.ts';
+import { DETAILS_DENIED } from '../../catalog/catalog.ts';
 import { datacenterOf } from '../datacenter.ts';
 import {
   type Blocking,
@@ -62,6 +63,8 @@ export class Responder {
     await catalog.demand(service);
     if (blocking.index >= indexes.of(topic)) await waits.during(() => this.#block(context, indexes, topic, blocking));
 
+    this.#expectDetails(context, service);
+
     // The body may turn out newer than this index, which only makes the client ask again.
     const index = indexes.of(topic);
     const services = service === undefined ? [] : await listReadableSpellings(this.#parts, context, service);
@@ -87,6 +90,15 @@ export class Responder {
     nodes.onChange((change) => indexes.advance(findTopics(change, nodes), nodes.revision));
     this.#indexes = indexes;
     return indexes;
+  }
+
+  /** Clients also filter by tag themselves, but an agent that has never seen any must still list its addresses. */
+  #expectDetails({ req }: Context, service: string | undefined): void {
+    const { catalog } = this.#parts;
+    const isFiltered = req.query('tag') !== undefined || /Tags|Service\.?Meta/.test(req.query('filter') ?? '');
+    const isAboutServices = service !== undefined || req.path === '/v1/catalog/services';
+    if (!isFiltered && !(isAboutServices && catalog.isRevoked)) return;
+    if (catalog.hidesDetails(service)) throw new Refusal(500, DETAILS_DENIED);
   }
 
   #exists(topic: Topic): boolean {

@@ -24,7 +24,7 @@ export class Availability {
   /** The reader has all permissions. */
   readonly #permitted = new Stopwatch();
   readonly #outage: SingleOutage;
-  #size = 0;
+  #ports: readonly number[] = [];
 
   constructor(view: View) {
     this.#view = view;
@@ -61,8 +61,12 @@ export class Availability {
       return;
     }
 
-    const hasShrunk = ports.length < this.#size;
-    this.#size = ports.length;
+    // Exception: a new instance can replace one that gets traffic, and also one with weight 0 that has its tag.
+    const replacesTwo =
+      ports.some((port) => !this.#ports.includes(port)) &&
+      view.instances.some(({ instance }) => instance.traits.weight === 0);
+    const hasShrunk = ports.length < this.#ports.length && !replacesTwo;
+    this.#ports = ports;
     let hasNewLoss = false;
     let isCatchingUp = false;
     const lost: number[] = [];
@@ -71,7 +75,7 @@ export class Availability {
       else if (entry.lostMs === undefined && !hasShrunk && ports.length > 0) {
         // Exception: a new instance has taken its place. One that returns from the same outage has its own.
         check(
-          !this.#outage.isCurrent,
+          !this.#outage.isCurrent || truth.serving.ms >= 0 || nowMs() - truth.leftMs <= READER_MS,
           'availability',
           () => `${view}, although nothing has replaced ${truth.instance.id}`,
         );
@@ -114,7 +118,9 @@ export class Availability {
     const isRenamed = nowMs() - (truth.twin?.expiredMs ?? Number.NEGATIVE_INFINITY) < SUPERSEDED_MS;
     // Exception: permissions are revoked one by one, so a reader may see an expiry after it has lost the markers.
     const isUninformed = reader.denial === 'everything' && truth.serving.ms < 0;
-    const isHoldable = holdMs > 0 && truth.unmarkedMs < nowMs() && !isRenamed && !isUninformed;
+    // Exception: an instance keeps its tags and zone only briefly without a `json` record.
+    const isUntagged = this.#view.isFiltered && truth.isDocumentDue && writable.ms < 0;
+    const isHoldable = holdMs > 0 && truth.unmarkedMs < nowMs() && !isRenamed && !isUninformed && !isUntagged;
     if (usable.ms < 0 || !isHoldable || !canReach(reader.ip, instance.ip)) this.#protected.delete(truth);
     // Exception: a reader holds only what it has seen, and an earlier removal may still be on its way.
     else if (

@@ -76,11 +76,12 @@ export class Checker {
 
   noteCompaction(): void {
     for (const truth of this.truths) truth.noteCompaction();
+    this.#leasedKeys.noteGap();
   }
 
   noteDeletion({ includesMarkers }: { includesMarkers: boolean }): void {
     this.#calm.update(false);
-    this.#leasedKeys.noteDeletion();
+    this.#leasedKeys.noteGap();
     for (const truth of this.truths) truth.noteDeletion(includesMarkers);
     if (includesMarkers) for (const { availability } of this.#lists) availability.forgetAll();
   }
@@ -93,7 +94,8 @@ export class Checker {
     for (const { view, cutOff, availability, surplus } of lists) {
       const { reader } = view;
       const isReachable = store.isReachableFrom(reader.ip);
-      const isBlind = reader.denial === 'everything' || (reader.denial === 'details' && view.isFiltered);
+      const needsDetails = view.isFiltered || view.output.needsDetails === true;
+      const isBlind = reader.denial === 'everything' || (reader.denial === 'details' && needsDetails);
       view.connected.update(isReachable && reader.startedMs !== undefined && !isBlind);
       view.refresh();
       availability.check();

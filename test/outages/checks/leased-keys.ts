@@ -16,10 +16,13 @@ export class LeasedKeys {
 
   /** Exception: only a rebuild is certain to be noticed, because a restore with a small bump looks like a compaction. */
   noteRollback(isRebuild: boolean): void {
-    this.#rollback = { atMs: nowMs(), lastServingMs: isRebuild ? this.#servingMs : Number.POSITIVE_INFINITY };
+    // Exception: a key that a reader first saw after a rollback is not retained in the next one.
+    const isCertain = isRebuild && (this.#rollback.atMs < 0 || nowMs() - this.#rollback.atMs > UNPROVEN_MS);
+    this.#rollback = { atMs: nowMs(), lastServingMs: isCertain ? this.#servingMs : Number.POSITIVE_INFINITY };
   }
 
-  noteDeletion(): void {
+  /** A deletion or compaction can hide a rebuild. */
+  noteGap(): void {
     this.#rollback.lastServingMs = Number.POSITIVE_INFINITY;
   }
 

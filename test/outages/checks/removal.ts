@@ -24,11 +24,17 @@ export function checkRemovals(view: View): void {
 }
 
 /** Exception: an instance without a marker is guarded by some outputs, and retained by others after a restore. */
-function isKeptUnmarked(view: View, { restoredUnmarkedMs, unmarkedMs }: InstanceTruth): boolean {
-  const { output, reader, connectedMs } = view;
+function isKeptUnmarked(view: View, truth: InstanceTruth): boolean {
+  const { output, connectedMs, uninformedMs } = view;
+  const { restoredMs, restoredUnmarkedMs, unmarkedMs, registeredMs } = truth;
   if (output.unmarked === undefined) return false;
-  if (output.unmarked === 'guard' && reader.denial === 'holds') return true;
-  const lastMs = Math.max(restoredUnmarkedMs, output.unmarked === 'guard' ? unmarkedMs : -Infinity);
+  // A marker that comes and goes during a restore or an interruption may never reach the reader.
+  const mayBeUnseen = registeredMs > view.interruptedMs - READER_MS && registeredMs < nowMs() - connectedMs + READER_MS;
+  if (mayBeUnseen && connectedMs < EXPIRY_MS + GUARD_MS) return true;
+  const lastMs = Math.max(
+    restoredUnmarkedMs,
+    ...(output.unmarked === 'guard' ? [unmarkedMs, restoredMs, uninformedMs] : []),
+  );
   // The time counts from when the reader sees the expiry.
   return lastMs > -Infinity && Math.min(nowMs() - lastMs, connectedMs) < EXPIRY_MS + GUARD_MS;
 }

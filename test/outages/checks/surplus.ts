@@ -11,6 +11,8 @@ export class Surplus {
   /** An upper bound on the instances before the current expiries: all that had been registered by the latest removal. */
   #earlier: readonly InstanceTruth[] = [];
   #changedMs = 0;
+  /** The expired instances that the list has shown. */
+  readonly #held = new Set<InstanceTruth>();
   readonly #replaced = new Set<InstanceTruth>();
 
   constructor(view: View) {
@@ -25,7 +27,9 @@ export class Surplus {
     const view = this.#view;
     const { service, connectedMs, reader } = view;
     if (service.length === 0) return;
-    for (const truth of this.#replaced) if (truth.expired.ms < 0) this.#replaced.delete(truth);
+    for (const truth of this.#held) {
+      if (truth.expired.ms < 0) for (const set of [this.#held, this.#replaced]) set.delete(truth);
+    }
     const isUnsettled = connectedMs < RECONNECT_MS || reader.denial !== undefined;
     if (isUnsettled || service.some(({ leftMs }) => leftMs >= this.#changedMs)) {
       this.#changedMs = nowMs() + 1;
@@ -42,6 +46,7 @@ export class Surplus {
     if (nowMs() - this.#changedMs < READER_MS || !service.some(({ expired }) => expired.ms >= READER_MS)) return;
 
     const held = view.instances.filter((truth) => truth.expired.ms >= READER_MS && view.lists(truth));
+    for (const truth of held) this.#held.add(truth);
     const registered = service.filter((truth) => truth.serving.ms >= 2 * READER_MS);
     const size = held.length + registered.filter((truth) => view.lists(truth)).length;
     const sizeMax = this.#earlier.filter(({ instance }) => view.matches(instance)).length;
@@ -57,9 +62,9 @@ export class Surplus {
     const isFull = (isMember: (traits: Traits) => boolean) =>
       registered.filter(({ instance: { traits } }) => traits.weight !== 0 && isMember(traits)).length >=
       this.#earlier.filter(({ instance }) => isMember(instance.traits)).length + this.#strangers;
-    for (const truth of view.instances) {
+    for (const truth of this.#held) {
       const { tag, zone } = truth.instance.traits;
-      if (truth.expired.ms < READER_MS || !this.#earlier.includes(truth) || !isFull(() => true)) continue;
+      if (!this.#earlier.includes(truth) || !isFull(() => true)) continue;
       if (isFull((other) => other.tag === tag) && isFull((other) => other.zone === zone)) this.#replaced.add(truth);
     }
   }

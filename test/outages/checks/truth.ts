@@ -49,6 +49,8 @@ interface Successor {
 /** The registration under the host's previous name. */
 interface Twin {
   isAlive: boolean;
+  /** Both names may have registered again, in either order. */
+  isAmbiguous: boolean;
   readonly silent: Stopwatch;
   expiredMs: number;
   /** The lists that have seen it expire while the instance was registered under its new name. */
@@ -81,10 +83,13 @@ export class InstanceTruth {
   isDocumentOnly = false;
   /** False from the deletion of its marker until its agent has had the time to restore it. */
   hasMarker = true;
+  restoredMs = Number.NEGATIVE_INFINITY;
   /** When a restore last brought it back without a marker, or it lost the marker before readers had seen it. */
   restoredUnmarkedMs = Number.NEGATIVE_INFINITY;
   /** When it was last registered without a marker, which its agent could not write. */
   unmarkedMs = Number.NEGATIVE_INFINITY;
+  /** Its `json` record may have been deleted, and its agent has not had the time to restore it. */
+  isDocumentDue = false;
   /** Readers receive the events of markers late. */
   isMarkerDelayed = false;
   successor: Successor | undefined;
@@ -117,7 +122,7 @@ export class InstanceTruth {
     const { twin } = this;
     if (twin === undefined || twin.cleared.has(view)) return false;
     const settledMs = Math.min(nowMs() - twin.expiredMs, this.writable.ms, this.serving.ms, view.connectedMs);
-    if (settledMs >= RECONNECT_MS && view.reader.denial === undefined) twin.cleared.add(view);
+    if (settledMs >= RECONNECT_MS && !twin.isAmbiguous && view.reader.denial === undefined) twin.cleared.add(view);
     return true;
   }
 
@@ -131,6 +136,7 @@ export class InstanceTruth {
     this.connected.update(link === 'up' && registrar.agent === 'running');
     this.writable.update(this.connected.ms >= 0 && hasRoom);
     this.#isRewriteDue &&= this.writable.ms < RECONNECT_MS;
+    this.isDocumentDue &&= this.writable.ms < RECONNECT_MS;
     this.hasMarker ||= this.writable.ms >= RECONNECT_MS;
     if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
     this.silent.update(store.isServing && (link === 'down' || !isActive));
@@ -162,6 +168,7 @@ export class InstanceTruth {
   noteRename(): () => void {
     const twin = {
       isAlive: true,
+      isAmbiguous: false,
       silent: new Stopwatch(),
       expiredMs: Number.POSITIVE_INFINITY,
       cleared: new Set<View>(),
@@ -181,6 +188,7 @@ export class InstanceTruth {
 
   noteDeletion(includesMarkers: boolean): void {
     this.serving.update(false);
+    this.isDocumentDue = true;
     if (!includesMarkers) return;
     this.hasMarker = false;
     if (this.successor !== undefined) this.successor.isUnrecorded = true;
@@ -189,13 +197,16 @@ export class InstanceTruth {
     // An agent that is repairing its keys may have removals on their way.
     this.connected.update(false);
     this.writable.update(false);
-    const forgotten = this.removals.get('forgotten');
-    if (forgotten !== undefined) Object.assign(forgotten, { dueMs: undefined, isErased: true });
+    // The writer records are gone too, so a reader that has missed a removal learns of it only from the next write.
+    this.#isRewriteDue = true;
+    for (const removal of this.removals.values()) Object.assign(removal, { dueMs: undefined, isErased: true });
   }
 
   /** The store has gone back to its state at `backupMs`, or to an empty one. */
   rollBack(backupMs: number | undefined): void {
     this.#isRewriteDue = true;
+    if (backupMs !== undefined) this.restoredMs = nowMs();
+    if (this.twin?.expiredMs === Number.POSITIVE_INFINITY) this.twin.isAmbiguous = true;
     const isRepeated = this.#backupMs < nowMs();
     if (isRepeated || this.#lacksMarker) this.restoredUnmarkedMs = nowMs();
     this.#backupMs = backupMs ?? Number.POSITIVE_INFINITY;
@@ -225,19 +236,20 @@ export class InstanceTruth {
     if (twin !== undefined && twin.silent.update(!twin.isAlive && store.isServing).ms >= EXPIRY_MS) {
       twin.expiredMs = Math.min(twin.expiredMs, nowMs());
     }
+    if (twin?.isAlive && (this.removals.size > 0 || this.silent.ms > RECONNECT_MS)) twin.isAmbiguous = true;
     const { host } = successor ?? {};
     successor?.registered.update(host?.agent === 'running' && host.linkTo(store) === 'up' && !store.isFull);
     if (!store.isServing) return void this.expired.update(false);
     const isServing = store.get(`/services/${instance.fullName}`) !== undefined;
     if (!isServing && this.serving.ms >= 0) this.leftMs = nowMs();
-    const isHealthyDocument = () => store.get(`/catalog/${instance.fullName}`)?.includes('"state":"up"') === true;
+    const isHealthyDocument = () => store.get(`/catalog/${instance.fullName}`)?.search(/"state":"(?!up")/) === -1;
     this.isDocumentOnly = !isServing && (this.isDocumentOnly || isHealthyDocument());
     if (this.connected.ms >= RECONNECT_MS && isServing && this.serving.ms >= READER_MS)
       this.leftUnannouncedMs = -Infinity;
     else if (this.connected.ms < RECONNECT_MS && this.registeredMs >= 0) this.leftUnannouncedMs = nowMs();
     if (isServing && this.serving.ms < 0) this.registeredMs = nowMs();
     this.serving.update(isServing);
-    this.expired.update(!isServing && this.silent.ms >= 0);
+    this.expired.update(!isServing && this.silent.ms >= 0 && !(this.isDocumentOnly && isHealthyDocument()));
   }
 
   /** Exception: the marker is a second write, which an agent that is interrupted or finds the store full cannot make. */
@@ -274,7 +286,8 @@ export class InstanceTruth {
     if (cause === 'overdue') return dueMs;
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
     // Exception: an agent that stops while it is cut off cannot tell anyone.
-    if (cause === 'stopped') return couldTell && registrar.agent === 'stopped' && !isErased ? dueMs : undefined;
+    if (cause === 'stopped')
+      return couldTell && registrar.agent === 'stopped' && !isErased && !this.#isRewriteDue ? dueMs : undefined;
     // Exception: a restore brings back the keys of an agent's previous run, which stay until their lease expires.
     if (registrar.startedMs > this.#backupMs) return undefined;
     // Exception: so does a restart of the store, which renews all leases.

@@ -2,6 +2,7 @@ import { formatQuery, type Output, type Query } from '../outputs/output.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Answer, Reader } from '../system/reader.ts';
+import { RECONNECT_MS } from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
 
@@ -20,6 +21,11 @@ export class View {
   /** Undefined while a restarted reader has no list yet. */
   ports: readonly number[] | undefined;
   changedMs = 0;
+  /** When the reader was last up to date before its latest interruption. */
+  interruptedMs = Number.POSITIVE_INFINITY;
+  /** When the reader last lacked permission on the markers. */
+  uninformedMs = Number.NEGATIVE_INFINITY;
+  #currentMs = 0;
   readonly #answer: Answer;
   #shown: Answer['ports'];
 
@@ -52,6 +58,9 @@ export class View {
   }
 
   refresh(): void {
+    if (this.reader.denial === 'holds' || this.reader.denial === 'everything') this.uninformedMs = nowMs();
+    if (this.connectedMs >= RECONNECT_MS) this.#currentMs = nowMs();
+    else if (this.connectedMs < 0) this.interruptedMs = this.#currentMs;
     if (this.#shown === this.#answer.ports) return;
     this.#shown = this.#answer.ports;
     this.changedMs = nowMs();

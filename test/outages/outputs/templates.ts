@@ -63,6 +63,7 @@ const SERVICE: Output = {
   name: 'service',
   queries: [...SERVICES, ...BY_TAG, ...BY_ZONE],
   weights: 'shown',
+  needsDetails: true,
   unmarked: 'retain',
   isFile: true,
 };
