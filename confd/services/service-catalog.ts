@@ -368,7 +368,8 @@ export class ServiceCatalog {
   }
 }
 
-const describeAccess = (feed: CatalogFeed): string => LAYOUTS.map(({ root }) => feed.includes(root)).join();
+const describeAccess = (feed: CatalogFeed): string =>
+  [feed.isRevoked, ...LAYOUTS.map(({ root }) => feed.includes(root))].join();
 
 const hasAddressRecord = ({ lastRecords }: TrackedInstance): boolean =>
   lastRecords.some(({ layout }) => layout === 'address');

@@ -118,9 +118,14 @@ async function blockOnConsul(app: Hono, { service, tag }: Query, show: (ports: n
   }
 }
 
-async function scrape(app: Hono, { service, tag }: Query, show: (ports: number[]) => void): Promise<void> {
+async function scrape(app: Hono, query: Query, show: (ports: number[]) => void): Promise<void> {
+  const { service, tag } = query;
   const response = await app.request(`/sd/prometheus?service=${service}${tag === undefined ? '' : `&tag=${tag}`}`);
-  if (!response.ok) return;
+  if (!response.ok) {
+    // The end of a denial need not change the service.
+    if ((await response.text()).includes('permission')) setTimeout(() => void scrape(app, query, show), RETRY_MS);
+    return;
+  }
   const groups = (await response.json()) as { targets: [string]; labels: Record<string, string> }[];
   const healthy = groups.filter(({ labels }) => labels.__meta_roster_state === 'up');
   show(healthy.map(({ targets }) => Number(targets[0].split(':')[1])));
