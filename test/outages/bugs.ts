@@ -184,6 +184,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     patches: [{ file: 'model/holds/catalog-state', find: 'duplicate.supersede(nowMs)', replace: '' }],
     faults: ['renameHosts', 'drainInstances'],
     checker: 'removal',
+    isRare: true,
   },
   {
     name: 'no-unproven',
