@@ -94,6 +94,10 @@ export class CatalogFeed {
     return this.#layouts.some(({ access, isOptional }) => access === 'denied' && !isOptional);
   }
 
+  get isComplete(): boolean {
+    return this.#layouts.every(({ access }) => access === 'listed');
+  }
+
   get isRevoked(): boolean {
     return this.#layouts.some(({ access }) => access === 'revoked');
   }
@@ -112,11 +116,15 @@ export class CatalogFeed {
   hidesDetails({ instances }: InstanceList): boolean {
     return this.#layouts.some(({ root, access, revision }) => {
       if (access === 'listed') return false;
-      const records = [...instances.values()].filter(({ isMissing }) => !isMissing).map(({ record }) => record);
-      const bare = records.filter(({ layout, prefix }) => layout === 'address' && prefix !== root);
-      if (access === 'revoked') return bare.some(({ modified }) => modified > revision);
-      // A saved list with any document was saved by a reader that could see them all.
-      return bare.length > 0 && bare.length === records.length;
+      let hasBareAddress = false;
+      for (const { isMissing, record } of instances.values()) {
+        if (isMissing) continue;
+        const isBare = record.layout === 'address' && record.prefix !== root;
+        // A saved list with any document was saved by a reader that could see them all.
+        if (!isBare && access !== 'revoked') return false;
+        hasBareAddress ||= isBare && (access !== 'revoked' || record.modified > revision);
+      }
+      return hasBareAddress;
     });
   }
 

@@ -130,19 +130,21 @@ export class ServiceCatalog {
       return false;
     }
     if (feed.isDenied) throw denied(formatDirectory(ROOTS.address, name), 'cannot list the instances');
-    // The template may filter by itself, and its file was made with the details.
-    if (feed.isRevoked && this.#reader.state.lists(name).some((list) => feed.hidesDetails(list))) {
-      throw denied(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
-    }
     const isSeen = name === ALL_SERVICES ? this.#seen.size > 0 : this.#seen.has(name);
     if (isSeen || this.hasDetails(name)) return true;
     throw denied(formatDirectory(ROOTS.json, name), 'cannot confirm that there are no instances');
   }
 
-  /** Called when a template filters the service by tag or attribute. Throws unless the `json` layout is readable. */
+  /** Called when a template filters the service by tag or attribute. Throws if any are unknown. */
   noteFilter(name: string): void {
-    if (!this.hasDetails(name)) throw denied(formatDirectory(ROOTS.json, name), 'cannot filter the instances');
+    if (this.#hidesDetails(name)) throw denied(formatDirectory(ROOTS.json, name), 'cannot filter the instances');
     if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#givesUp);
+  }
+
+  /** The error for a template that reads the tags or attributes of the service, if any are unknown. */
+  findDetailsError(name: string): GoCallError | undefined {
+    if (!this.#hidesDetails(name)) return undefined;
+    return denied(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
   }
 
   hasDetails(name: string): boolean {
@@ -261,6 +263,11 @@ export class ServiceCatalog {
     return name === ALL_SERVICES ? undefined : this.#reader.state.lists(name)[0];
   }
 
+  #hidesDetails(name: string): boolean {
+    const list = this.#listOf(name);
+    return !this.hasDetails(name) || (list !== undefined && this.#feedOf(name)!.hidesDetails(list));
+  }
+
   #isLost(list: InstanceList, id: string): boolean {
     const tracked = list.instances.get(id);
     return tracked !== undefined && this.#lost.has(tracked.record);
@@ -353,7 +360,8 @@ export class ServiceCatalog {
   #updateSummary(list: InstanceList): boolean {
     const instances = this.select(list.name);
     const tags = [...new Set(instances.flatMap((instance) => instance.tags))].sort();
-    const summary = instances.length === 0 ? undefined : JSON.stringify([tags, instances.every(({ held }) => held)]);
+    const entry = [tags, instances.every(({ held }) => held), this.#hidesDetails(list.name)];
+    const summary = instances.length === 0 ? undefined : JSON.stringify(entry);
     if (summary === this.#summaries.get(list.name)) return false;
     if (summary === undefined) this.#summaries.delete(list.name);
     else this.#summaries.set(list.name, summary);

@@ -86,7 +86,8 @@ export class ServiceReader implements ServiceSource {
       if (state !== 'up') addId(this.unusable, name, id);
       if (held) addId(this.held, name, id);
     }
-    return selected;
+    const detailsError = catalog.findDetailsError(name);
+    return detailsError === undefined ? selected : selected.map((instance) => ({ ...instance, detailsError }));
   }
 
   hasListed(name: string): boolean {
@@ -101,7 +102,8 @@ export class ServiceReader implements ServiceSource {
       if (instances.length === 0) return [];
       this.#listed.add(name);
       for (const { id, held } of instances) if (held) addId(this.held, name, id);
-      return { name, tags: sortText([...new Set(instances.flatMap(({ tags }) => tags))]) };
+      const tags = sortText([...new Set(instances.flatMap((instance) => instance.tags))]);
+      return { name, tags, detailsError: catalog.findDetailsError(name) };
     });
   }
 

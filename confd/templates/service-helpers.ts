@@ -1,11 +1,18 @@
 /** `service` and `services` for Handlebars templates. */
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import { hasPort, type ServiceFilter, type ServiceSource, toTaggedQuery } from '../../lib/go-template/services.ts';
+import {
+  hasPort,
+  type ServiceFilter,
+  type ServiceInstance,
+  type ServiceSource,
+  toTaggedQuery,
+} from '../../lib/go-template/services.ts';
 import { renderBudget } from './render-budget.ts';
 import { bareRecord, HelperError, textArgument } from './text-helpers.ts';
 
 /** Steps for the conversion of one instance. */
 const INSTANCE_STEPS = 8;
+const DETAIL_FIELDS: readonly string[] = ['tags', 'zone', 'attrs'];
 
 function read<T>(name: string, source: ServiceSource | undefined, run: (source: ServiceSource) => T): T {
   if (source === undefined) throw new HelperError(`${name}: services are not available here`);
@@ -25,9 +32,18 @@ export function listInstances(source: ServiceSource | undefined, name: unknown, 
     services.instances(toTaggedQuery(services, textArgument('service', name), filters)),
   );
   renderBudget().spend(all.length * INSTANCE_STEPS);
-  return all
-    .filter(hasPort)
-    .map((instance) => bareRecord(Object.entries({ ...instance, attrs: bareRecord(Object.entries(instance.attrs)) })));
+  return all.filter(hasPort).map(toRecord);
+}
+
+function toRecord({ detailsError, ...instance }: ServiceInstance): object {
+  const entries = Object.entries({ ...instance, attrs: bareRecord(Object.entries(instance.attrs)) });
+  if (detailsError === undefined) return bareRecord(entries);
+  const record = bareRecord(entries.filter(([field]) => !DETAIL_FIELDS.includes(field)));
+  const get = (): never => {
+    throw detailsError;
+  };
+  for (const field of DETAIL_FIELDS) Object.defineProperty(record, field, { get, enumerable: true });
+  return record;
 }
 
 export function listServices(source: ServiceSource | undefined): string[] {

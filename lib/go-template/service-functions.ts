@@ -58,6 +58,32 @@ function toStringMap(entries: Readonly<Record<string, string>>): GoMap {
   return new GoMap(new Map(pairs), false, '');
 }
 
+const DETAIL_FIELDS: ReadonlySet<string> = new Set(['Tags', 'Zone', 'Attrs', 'ServiceMeta']);
+
+/** Throws when a template reads an unknown detail, or prints all fields. Empty tags could filter out every instance. */
+class FieldsWithoutDetails extends Map<string, GoValue> {
+  readonly #error: GoCallError;
+
+  constructor(entries: Iterable<[string, GoValue]>, error: GoCallError) {
+    super(entries);
+    this.#error = error;
+  }
+
+  override get(name: string): GoValue {
+    if (DETAIL_FIELDS.has(name)) throw this.#error;
+    return super.get(name);
+  }
+
+  override [Symbol.iterator](): never {
+    throw this.#error;
+  }
+}
+
+function toFields(fields: Readonly<Record<string, GoValue>>, detailsError?: GoCallError): Map<string, GoValue> {
+  const entries = Object.entries(fields);
+  return detailsError === undefined ? new Map(entries) : new FieldsWithoutDetails(entries, detailsError);
+}
+
 function toStruct(instance: ServiceInstance): GoStruct {
   const { ip, endpoint, protocol, state, status, held, consul } = instance;
   const [weight, attrs] = [BigInt(instance.weight), toStringMap(instance.attrs)];
@@ -86,7 +112,7 @@ function toStruct(instance: ServiceInstance): GoStruct {
       new Map(Object.entries({ Passing: weight, Warning: BigInt(consul?.warningWeight ?? 1) })),
     ),
   };
-  return new GoStruct('*dependency.HealthService', new Map(Object.entries(fields)));
+  return new GoStruct('*dependency.HealthService', toFields(fields, instance.detailsError));
 }
 
 function defineService(
@@ -124,9 +150,9 @@ export const serviceFunctions: Readonly<Record<string, GoFunction>> = {
       if (query !== '') expectLocal((query as ByteString).replace(/^@/, ''));
       const summaries = sourceOf(context).summaries();
       context.budget.items(summaries.length);
-      const items = summaries.map(({ name, tags }) => {
+      const items = summaries.map(({ name, tags, detailsError }) => {
         const fields = { Name: textToByteString(name), Tags: toTags(tags) };
-        return new GoStruct('*dependency.CatalogSnippet', new Map(Object.entries(fields)), fields.Name);
+        return new GoStruct('*dependency.CatalogSnippet', toFields(fields, detailsError), fields.Name);
       });
       return new GoList('[]interface {}', items);
     },

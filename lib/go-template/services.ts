@@ -19,11 +19,15 @@ export interface ServiceInstance {
   readonly held: boolean;
   /** As registered, if that was in Consul's format. */
   readonly consul?: { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number };
+  /** Set if the tags, zone and attributes are unknown. A template that reads them fails with this error. */
+  readonly detailsError?: GoCallError | undefined;
 }
 
 export interface ServiceSummary {
   readonly name: string;
   readonly tags: readonly string[];
+  /** Set if the tags are unknown. */
+  readonly detailsError?: GoCallError | undefined;
 }
 
 export interface ServiceQuery {

@@ -20,8 +20,7 @@ export function prometheusTargets(catalog: Catalog): Hono {
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
     await catalog.demand(service);
-    if ((tag !== undefined || catalog.isRevoked) && catalog.hidesDetails(service))
-      return context.text(`${DETAILS_DENIED}\n`, 503);
+    if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED}\n`, 503);
     const found = catalog.all(
       ({ name, port, protocol, tags, consul }) =>
         !consul?.isUnresolved &&

@@ -119,10 +119,6 @@ export class Catalog implements ServiceLookup {
     return this.#feed.isDenied;
   }
 
-  get isRevoked(): boolean {
-    return this.#feed.isRevoked;
-  }
-
   get isEmpty(): boolean {
     return this.#reader.state.lists(this.#feed.name).length === 0;
   }
@@ -137,6 +133,7 @@ export class Catalog implements ServiceLookup {
 
   /** Without a name: of any service. */
   hidesDetails(name?: string): boolean {
+    if (this.#feed.isComplete) return false;
     const lists = name === undefined ? this.#reader.state.lists() : this.#listsNamed(name);
     return lists.some((list) => this.#feed.hidesDetails(list));
   }

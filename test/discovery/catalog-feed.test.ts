@@ -6,9 +6,14 @@ import type { CatalogStorage } from '../../client/holds/catalog-storage.ts';
 import { Client } from '../../client/index.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
+import { KeyTree } from '../../confd/keys/key-tree.ts';
+import { Reader } from '../../confd/keys/reader.ts';
 import { ServiceCatalog } from '../../confd/services/service-catalog.ts';
+import { ServiceReader } from '../../confd/services/service-reader.ts';
+import { compileTemplate } from '../../confd/templates/template-engine.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { aborted } from '../../lib/host/wait.ts';
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
@@ -24,6 +29,7 @@ import { rosterctl } from '../ctl/run-ctl.ts';
 import { startRoster } from '../support/roster.ts';
 
 const [ADDRESS, JSON_LAYOUT] = ['/services/', '/catalog/'];
+const FILTERED_BY_ACLS = 'x-consul-results-filtered-by-acls';
 const REJECTED = { cause: 'rejected' };
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 10 });
 
@@ -396,6 +402,7 @@ describe('an agent that restarts with a saved catalog', () => {
       async (query) => (await consul.request(`/v1/health/service/${name}${query}`)).status,
     );
     expect(await Promise.all(statuses)).toEqual([200, 500, 500, 500]);
+    expect((await consul.request('/v1/catalog/services')).headers.get(FILTERED_BY_ACLS)).toBe('true');
     await first.close();
     await revoke(ADDRESS);
     const second = startCatalog(client, storage);
@@ -418,15 +425,59 @@ describe('an agent that restarts with a saved catalog', () => {
   });
 });
 
-it('outputs fail instead of omitting the tags of an instance that is newer than a revocation', async () => {
+const ADDRESS_TEMPLATES = [
+  ['a.tmpl', '{{range service "NAME"}}{{.Endpoint}} {{.Weight}};{{end}}'],
+  ['a.ctmpl', '{{range services}}{{if eq .Name "NAME"}}{{range service .Name}}{{.Address}};{{end}}{{end}}{{end}}'],
+  ['a.hbs', '{{#service "NAME"}}{{endpoint}};{{/service}}'],
+] as const;
+const DETAIL_TEMPLATES = [
+  ['a.tmpl', '{{range service "blue.NAME"}};{{end}}'],
+  ['a.tmpl', '{{range service "NAME"}}{{if eq .Zone "a"}};{{end}}{{end}}'],
+  ['a.tmpl', '{{range service "NAME"}}{{.Attrs.version}}{{end}}'],
+  ['a.tmpl', '{{service "NAME"}}'],
+  ['a.ctmpl', '{{range service "NAME"}}{{if in .Tags "blue"}};{{end}}{{end}}'],
+  ['a.ctmpl', '{{range service "NAME" | byTag}};{{end}}'],
+  ['a.ctmpl', '{{range service "NAME" | byMeta "version"}};{{end}}'],
+  ['a.ctmpl', '{{service "NAME" | toJSON}}'],
+  ['a.ctmpl', '{{range services}}{{.Tags}}{{end}}'],
+  ['a.hbs', '{{#service "NAME"}}{{#each tags}};{{/each}}{{/service}}'],
+  ['a.hbs', '{{#service "NAME"}}{{zone}}{{/service}}'],
+  ['a.hbs', '{{#service "NAME"}}{{#each attrs}};{{/each}}{{/service}}'],
+] as const;
+
+async function startRenderer(client: Client) {
+  const catalog = new ServiceCatalog({ client }, silentLogger, { onTouch() {}, onChange() {} });
+  onTestFinished(() => catalog.close());
+  for (const each of [name, ALL_SERVICES]) catalog.request(each);
+  await catalog.load(new AbortController().signal);
+  const render = ([file, text]: readonly [string, string]) => {
+    const keys = new Reader(new KeyTree(), '', []);
+    const services = new ServiceReader(catalog, keys, true);
+    const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(), services };
+    return compileTemplate(file, Buffer.from(text.replaceAll('NAME', name)))
+      .render(keys, moment)
+      .toString();
+  };
+  const expectOnlyAddresses = (count: number) => {
+    for (const template of ADDRESS_TEMPLATES) expect(render(template).match(/;/g), template[1]).toHaveLength(count);
+    for (const template of DETAIL_TEMPLATES) expect(() => render(template), template[1]).toThrow(/permission denied/);
+  };
+  return { catalog, render, expectOnlyAddresses };
+}
+
+it('a renderer that starts without permission on the documents fails only the templates that need them', async () => {
+  await register('a');
+  const { expectOnlyAddresses } = await startRenderer(await connectWith(ADDRESS));
+  expectOnlyAddresses(1);
+});
+
+it('outputs list an instance that is newer than a revocation, but never filter by its unknown tags', async () => {
   await putAddress('z');
   await register('a');
   const client = await connectWith(ADDRESS, JSON_LAYOUT);
   const catalog = startCatalog(client);
-  const renderer = new ServiceCatalog({ client }, silentLogger, { onTouch() {}, onChange() {} });
-  onTestFinished(() => renderer.close());
-  renderer.request(name);
-  await Promise.all([renderer.load(new AbortController().signal), catalog.listed()]);
+  const { catalog: renderer, render, expectOnlyAddresses } = await startRenderer(client);
+  await catalog.listed();
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   const consul = serveConsul(catalog, client);
   const ask = async (tag?: string) => {
@@ -437,25 +488,29 @@ it('outputs fail instead of omitting the tags of an instance that is newer than 
       (await prometheusTargets(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
     ];
   };
-  const render = () => renderer.request(name);
+  const renderAll = () => [...ADDRESS_TEMPLATES, ...DETAIL_TEMPLATES].map(render);
+  const readPartialFlag = async (path: string) => (await consul.request(path)).headers.get(FILTERED_BY_ACLS);
 
   await revoke(JSON_LAYOUT);
   await poll(() => [catalog.freshness, renderer.freshness]).toMatchObject([REJECTED, REJECTED]);
   expect(await ask('blue')).toEqual(['NOERROR', 200, 200]);
-  expect(render).not.toThrow();
+  expect(renderAll).not.toThrow();
+  expect(await readPartialFlag(`/v1/health/service/${name}`)).toBeNull();
 
   await register('b');
   await poll(() => [catalog.instancesOf(name).length, renderer.select(name).length]).toEqual([3, 3]);
   expect([await ask('blue'), await ask()]).toEqual([
     ['SERVFAIL', 500, 503],
-    ['NOERROR', 500, 503],
+    ['NOERROR', 200, 200],
   ]);
-  expect((await consul.request('/v1/catalog/services')).status).toBe(500);
+  for (const path of ['/v1/catalog/services', `/v1/health/service/${name}`])
+    expect(await readPartialFlag(path)).toBe('true');
   expect(zone.answer({ name: `_${name}._udp.service.roster`, type: 'SRV' }).rcode).toBe('SERVFAIL');
-  expect(render).toThrow(/cannot read the tags and attributes.*permission denied/);
+  expectOnlyAddresses(3);
 
   await grant(JSON_LAYOUT);
   await poll(() => ask('blue')).toEqual(['NOERROR', 200, 200]);
+  await poll(renderAll).toBeDefined();
 });
 
 it('resolve requires permission on each of its prefixes', async () => {

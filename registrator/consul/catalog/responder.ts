@@ -63,7 +63,8 @@ export class Responder {
     await catalog.demand(service);
     if (blocking.index >= indexes.of(topic)) await waits.during(() => this.#block(context, indexes, topic, blocking));
 
-    this.#expectDetails(context, service);
+    const hidesDetails = catalog.hidesDetails(service);
+    if (hidesDetails && filtersByDetails(context)) throw new Refusal(500, DETAILS_DENIED);
 
     // The body may turn out newer than this index, which only makes the client ask again.
     const index = indexes.of(topic);
@@ -72,6 +73,8 @@ export class Responder {
     // An index from another agent must not go backward, unless it is from another store.
     const shownIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
     const headers = buildHeaders(context, shownIndex, this.#cache.has(key));
+    // Failing instead would freeze the clients that need only addresses.
+    if (hidesDetails) headers['x-consul-results-filtered-by-acls'] = 'true';
     const build = (isAbandoned: () => boolean): Promise<Buffer> =>
       this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
     const body = await this.#cache.get(key, index, () => isClientGone(context), build);
@@ -90,15 +93,6 @@ export class Responder {
     nodes.onChange((change) => indexes.advance(findTopics(change, nodes), nodes.revision));
     this.#indexes = indexes;
     return indexes;
-  }
-
-  /** Clients also filter by tag themselves, but an agent that has never seen any must still list its addresses. */
-  #expectDetails({ req }: Context, service: string | undefined): void {
-    const { catalog } = this.#parts;
-    const isFiltered = req.query('tag') !== undefined || /Tags|Service\.?Meta/.test(req.query('filter') ?? '');
-    const isAboutServices = service !== undefined || req.path === '/v1/catalog/services';
-    if (!isFiltered && !(isAboutServices && catalog.isRevoked)) return;
-    if (catalog.hidesDetails(service)) throw new Refusal(500, DETAILS_DENIED);
   }
 
   #exists(topic: Topic): boolean {
@@ -132,6 +126,10 @@ export class Responder {
       return serialize(result, select, req.query('pretty') !== undefined, waits.pacer);
     });
   }
+}
+
+function filtersByDetails({ req }: Context): boolean {
+  return req.query('tag') !== undefined || /Tags|Service\.?Meta/.test(req.query('filter') ?? '');
 }
 
 function formatCacheKey(url: string, services: readonly string[]): string {

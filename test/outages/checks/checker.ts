@@ -94,8 +94,7 @@ export class Checker {
     for (const { view, cutOff, availability, surplus } of lists) {
       const { reader } = view;
       const isReachable = store.isReachableFrom(reader.ip);
-      const needsDetails = view.isFiltered || view.output.needsDetails === true;
-      const isBlind = reader.denial === 'everything' || (reader.denial === 'details' && needsDetails);
+      const isBlind = reader.denial === 'everything' || (reader.denial === 'details' && view.isFiltered);
       view.connected.update(isReachable && reader.startedMs !== undefined && !isBlind);
       view.refresh();
       availability.check();

@@ -31,8 +31,8 @@ const SRV_PORT_OFFSET = 16;
 
 const queries = [...SERVICES, ...BY_TAG];
 const DNS: Output = { name: 'dns', queries, weights: 'shown' };
-const CONSUL: Output = { name: 'consul', queries, weights: 'shown', needsDetails: true };
-const PROMETHEUS: Output = { name: 'prometheus', queries, weights: 'shown', needsDetails: true };
+const CONSUL: Output = { name: 'consul', queries, weights: 'shown' };
+const PROMETHEUS: Output = { name: 'prometheus', queries, weights: 'shown' };
 const XDS: Output = { name: 'xds', queries: SERVICES, weights: 'applied', unmarked: 'guard' };
 const ON_DEMAND_DNS: Output = { ...DNS, name: 'on-demand' };
 

@@ -31,8 +31,6 @@ export interface Output {
   /** For instances without a marker. `guard`: kept if most disappear. `retain`: kept if a restore has lost them. */
   readonly unmarked?: 'guard' | 'retain';
   /** Without a list, its users keep the previous one. */
-  /** It stops answering if the `json` layout is revoked and an instance changes. */
-  readonly needsDetails?: boolean;
   readonly isFile?: true;
 }
 

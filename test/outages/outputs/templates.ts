@@ -63,7 +63,6 @@ const SERVICE: Output = {
   name: 'service',
   queries: [...SERVICES, ...BY_TAG, ...BY_ZONE],
   weights: 'shown',
-  needsDetails: true,
   unmarked: 'retain',
   isFile: true,
 };
