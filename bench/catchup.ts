@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { Load, type LoadResult } from './load.ts';
 import { CONNECTIONS_MAX, randomPuts, VALUE_BYTES } from './puts.ts';
 import { type ClusterUnderTest, type MemberUnderTest, type ServerName, serverNames, startServers } from './servers.ts';
-import { hashOf, leaderOf, statusOf } from './status.ts';
+import { hasCaughtUp, hashOf, leaderOf } from './status.ts';
 
 const help = `npm run bench -- catchup [options]
   --writes 200000     puts while the follower is down
@@ -15,8 +15,6 @@ const help = `npm run bench -- catchup [options]
   --folder DIR        folder for the data directories (default: the system's temporary folder)
   --only roster|etcd  measure only this server`;
 
-const CATCHUP_TIMEOUT_MS = 300_000;
-const POLL_MS = 50;
 /** Clients that write while the follower is down. */
 const FILLING_CLIENTS = 200;
 
@@ -110,22 +108,6 @@ function tell(name: ServerName, what: string, { perSecond, latencyMs }: LoadResu
   console.log(
     `  ${name.padEnd(7)} ${what.padEnd(13)} ${perSecond.toFixed(0).padStart(7)}/s   p50 ${at(0.5)} ms   p99 ${at(0.99)} ms   p99.9 ${at(0.999)} ms`,
   );
-}
-
-/** Resolves once the follower has applied what the leader had applied a moment before. */
-export async function hasCaughtUp(follower: MemberUnderTest, leader: MemberUnderTest): Promise<void> {
-  const deadline = performance.now() + CATCHUP_TIMEOUT_MS;
-  for (;;) {
-    const goal = (await statusOf(leader)).raftAppliedIndex;
-    const reached = await statusOf(follower).then(
-      (status) => status.raftAppliedIndex,
-      () => undefined,
-    );
-    if (reached !== undefined && reached >= goal) return;
-    if (performance.now() > deadline)
-      throw new Error(`the follower is at ${reached} of ${goal} after ${CATCHUP_TIMEOUT_MS} ms`);
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  }
 }
 
 async function sameHashes(members: readonly MemberUnderTest[]): Promise<string> {

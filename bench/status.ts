@@ -6,6 +6,9 @@ import { HashKVRequest, HashKVResponse, StatusRequest, StatusResponse } from '..
 import { callHeaders, GrpcConnection } from './grpc-connection.ts';
 import type { MemberUnderTest } from './servers.ts';
 
+const CATCHUP_TIMEOUT_MS = 300_000;
+const POLL_MS = 50;
+
 /** Rejects if the member cannot be reached. */
 export async function statusOf(member: MemberUnderTest): Promise<StatusResponse> {
   return decode(StatusResponse, await callOnce(member, rpcs.status, encode(StatusRequest, {})));
@@ -43,5 +46,21 @@ export async function callOnce(
     });
   } finally {
     connection.close();
+  }
+}
+
+/** Resolves once the follower has applied what the leader had applied a moment before. */
+export async function hasCaughtUp(follower: MemberUnderTest, leader: MemberUnderTest): Promise<void> {
+  const deadline = performance.now() + CATCHUP_TIMEOUT_MS;
+  for (;;) {
+    const goal = (await statusOf(leader)).raftAppliedIndex;
+    const reached = await statusOf(follower).then(
+      (status) => status.raftAppliedIndex,
+      () => undefined,
+    );
+    if (reached !== undefined && reached >= goal) return;
+    if (performance.now() > deadline)
+      throw new Error(`the follower is at ${reached} of ${goal} after ${CATCHUP_TIMEOUT_MS} ms`);
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

@@ -1,6 +1,6 @@
 /** Converts keys and prefixes to their form in requests. */
 import { GrpcStatus, otherError } from '../core/errors.ts';
-import { type ByteString, prefixEnd, toByteString, utf8ToByteString } from '../core/util/bytes.ts';
+import { asBuffer, type ByteString, prefixEnd, toByteString, utf8ToByteString } from '../core/util/bytes.ts';
 import type { Key, WatchOptions } from './api.ts';
 
 /** Keys from `key` up to but excluding `range_end`; only `key` if `range_end` is empty. */
@@ -37,4 +37,8 @@ export function watchRange(
   { prefix, rangeEnd }: Pick<WatchOptions, 'prefix' | 'rangeEnd'>,
 ): { key: ByteString; range_end: ByteString } {
   return prefix ? prefixRange(key) : { key: keyBytes(key), range_end: keyBytes(rangeEnd ?? '') };
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString('utf8');
 }

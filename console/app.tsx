@@ -3,6 +3,7 @@ import { effect, signal } from '@preact/signals';
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Bar, find, help, isTyped, openHelp } from './bar.tsx';
+import { trouble } from './fleet/trouble.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
 import { useKeptPlace } from './keep-place.ts';
 import { Later } from './parts/later.tsx';
@@ -14,7 +15,6 @@ import { ownName } from './store/own-name.ts';
 import { loadSession, mayChange, offline, session } from './store/session.ts';
 import { storeName } from './store/store-name.ts';
 import { t } from './text/text.ts';
-import { trouble } from './trouble.ts';
 
 const loaded = signal<ReadonlyMap<string, ComponentType>>(new Map());
 

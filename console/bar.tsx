@@ -2,6 +2,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { trouble } from './fleet/trouble.ts';
 import { Later } from './parts/later.tsx';
 import { Menu } from './parts/menu.tsx';
 import { address, go } from './route.ts';
@@ -12,7 +13,7 @@ import { session } from './store/session.ts';
 import { storeName } from './store/store-name.ts';
 import { logout } from './store/user.ts';
 import { count, t, time } from './text/text.ts';
-import { followTrouble, trouble } from './trouble.ts';
+import { followTrouble } from './trouble.ts';
 
 export function Bar({ screen }: { screen: ScreenEntry }): JSX.Element {
   useEffect(followTrouble, []);

@@ -2,17 +2,7 @@
  * All commands with their description and module, so that a command line loads only the file it needs, and help loads
  * none. `load` returns the function that adds a group's commands with their flags to the program.
  */
-import type { Command } from 'commander';
-import type { Context } from './context.ts';
-
-export interface Group {
-  commands: Readonly<Record<string, string>>;
-  load: () => Promise<(program: Command, context: Context) => void>;
-  /** Does not use gRPC. */
-  offline?: boolean;
-  /** Exit code of all errors, if the usual ones have another meaning in these commands. */
-  failure?: number;
-}
+import type { Group } from './command-group.ts';
 
 /** Commands of etcdctl (API 3) and etcdutl. */
 export const version3: readonly Group[] = [
@@ -94,7 +84,10 @@ export const version3: readonly Group[] = [
       options: 'Lists the global flags',
       completion: 'Generates completion scripts for bash, zsh and fish',
     },
-    load: async () => (await import('./shell/about.ts')).addAboutCommands,
+    load: async () => {
+      const { addAboutCommands } = await import('./shell/about.ts');
+      return (program, context) => addAboutCommands(program, context, listApis());
+    },
     offline: true,
   },
 ];
@@ -209,3 +202,6 @@ export const version2: readonly Group[] = [
 ];
 
 export const namesOf = (groups: readonly Group[]): string[] => groups.flatMap(({ commands }) => Object.keys(commands));
+
+/** The commands of API 3, then those of API 2. */
+export const listApis = (): (readonly Group[])[] => [[...version3, ...beyond], version2];

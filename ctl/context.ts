@@ -9,9 +9,8 @@ import type { Credentials } from '../client/login.ts';
 import type { RosterError } from '../core/errors.ts';
 import { assert } from '../core/util/assert.ts';
 import { textToBytes } from '../lib/text/byte-text.ts';
+import type { Format } from './format.ts';
 import { remedy } from './hints.ts';
-import type { Format } from './output/print.ts';
-import type { Store2 } from './v2/store.ts';
 
 /** etcdctl's exit codes (pkg/cobrautl). */
 export const Exit = {
@@ -95,7 +94,6 @@ export class Context {
   /** The exit code of a command that ends normally although the user interrupted it. */
   exitCode: number | undefined;
   #globals: Globals | undefined;
-  #store2: Store2 | undefined;
   #Client: typeof Client | undefined;
   #client: Client | undefined;
   #reason = '';
@@ -113,16 +111,6 @@ export class Context {
 
   set globals(globals: Globals) {
     this.#globals = globals;
-  }
-
-  /** The store for v2 commands. */
-  get store2(): Store2 {
-    assert(this.#store2 !== undefined, 'the flags of the v2 verbs are read before a command runs');
-    return this.#store2;
-  }
-
-  set store2(store: Store2) {
-    this.#store2 = store;
   }
 
   /** Must be called before `client` and `clientOf`: loading the gRPC package takes a while. */

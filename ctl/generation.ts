@@ -4,21 +4,10 @@
  */
 import { similarNames } from '../core/util/similar-names.ts';
 import { named } from './arguments.ts';
-import { beyond, type Group, namesOf, version2, version3 } from './catalogue.ts';
+import { beyond, namesOf, version2, version3 } from './catalogue.ts';
+import type { Choice, Generation, Group } from './command-group.ts';
 import { CommandError, Exit, type Io } from './context.ts';
 import { unknownText } from './unknown.ts';
-
-export type Generation = 2 | 3;
-
-export interface Choice {
-  generation: Generation;
-  /** The commands of this API. */
-  groups: readonly Group[];
-  /** The full name of the command; undefined if there is none. */
-  name: string | undefined;
-  /** The command line without --api, and with the full name of the command. */
-  args: string[];
-}
 
 const GROUPS: Readonly<Record<Generation, readonly Group[]>> = { 2: version2, 3: [...version3, ...beyond] };
 

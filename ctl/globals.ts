@@ -8,8 +8,8 @@ import { messageOf } from '../lib/host/log.ts';
 import { onByDefault } from './arguments.ts';
 import { CommandError, Exit, type Globals, type Io } from './context.ts';
 import { readCredentials, readTls } from './credentials.ts';
+import { FORMATS, type Format, isExportFormat } from './format.ts';
 import { expectText } from './input.ts';
-import { FORMATS, type Format, isExportFormat } from './output/print.ts';
 
 interface Flags {
   endpoints: string;

@@ -4,9 +4,8 @@
  */
 import { Command } from 'commander';
 import { normalised } from './arguments.ts';
-import type { Group } from './catalogue.ts';
+import type { Choice, Group } from './command-group.ts';
 import type { Context } from './context.ts';
-import type { Choice } from './generation.ts';
 import { globalOptions, readGlobals } from './globals.ts';
 import { expectTexts } from './input.ts';
 

@@ -4,8 +4,9 @@
  */
 import { CommanderError } from 'commander';
 import { RosterError } from '../core/errors.ts';
+import type { Choice, Generation } from './command-group.ts';
 import { CommandError, Context, Exit, type Io, PlainError } from './context.ts';
-import { type Choice, chosen, type Generation } from './generation.ts';
+import { chosen } from './generation.ts';
 import { groupOf, type Program, programOf } from './program.ts';
 import { usageText } from './unknown.ts';
 

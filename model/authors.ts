@@ -1,5 +1,5 @@
 /** Tells the changes of users from automated ones. */
-import { isReport } from './prefixes.ts';
+import { isReport } from './records/system-keys.ts';
 
 /**
  * Whether a client introduces itself as an agent or renderer, as they have since 0.2.0. The store records the answer with

@@ -1,32 +1,4 @@
-/** Where Roster's programs keep their records, and report about services, programs and files. */
-
-import { BACKUPS_PREFIX } from './backup-report.ts';
-import { NODES_PREFIX } from './fleet/node-record.ts';
-import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from './releases/report.ts';
-import { PUBLISHED_PREFIX } from './renderer-report.ts';
-import { FAILURES_PREFIX } from './services/failure.ts';
-import { HOLDS_PREFIX } from './services/hold-marker.ts';
-import { OVERRIDES_PREFIX } from './services/override.ts';
-import { READS_PREFIX } from './services/reads.ts';
-
-/**
- * Templates never see these keys: what a file causes would change the file again. Lists of changes leave them out unless
- * asked for. What operators decide (override.ts) is none of them.
- */
-export const REPORT_PREFIXES = [
-  BACKUPS_PREFIX,
-  FAILURES_PREFIX,
-  HOLDS_PREFIX,
-  NODES_PREFIX,
-  PROGRAMS_PREFIX,
-  PUBLISHED_PREFIX,
-  READS_PREFIX,
-  SUBSCRIBERS_PREFIX,
-] as const;
-
-export function isReport(key: string): boolean {
-  return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));
-}
+/** The prefixes under which Roster's programs keep their records. */
 
 /** The records of servers, agents, renderers and releases. */
 export const SYSTEM_PREFIX = '/_roster/';
@@ -36,15 +8,9 @@ export const APPLY_PREFIX = '/roster/';
 export const MIGRATION_PREFIX = 'rosterctl-migration/';
 
 /** Neither a schema nor a release may cover these. */
-const OWN_PREFIXES = [SYSTEM_PREFIX, APPLY_PREFIX];
+export const OWN_PREFIXES = [SYSTEM_PREFIX, APPLY_PREFIX];
 
 /** The prefix of Roster's own records that includes `prefix` or lies within it, if any. */
 export function ownPrefixAt(prefix: string): string | undefined {
   return OWN_PREFIXES.find((own) => own.startsWith(prefix) || prefix.startsWith(own));
-}
-
-/** Whether histories and diffs omit the key by default. They keep overrides, which users write. */
-export function isOwnRecord(key: string): boolean {
-  const isOwn = key.startsWith(MIGRATION_PREFIX) || OWN_PREFIXES.some((prefix) => key.startsWith(prefix));
-  return isOwn && !key.startsWith(OVERRIDES_PREFIX);
 }

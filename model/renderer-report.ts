@@ -4,7 +4,7 @@
  */
 
 import { isObject, isOptionalString, isRecordOf, isStringList, objectOf } from './json.ts';
-import { parseReleaseReport, type Rejection } from './releases/report.ts';
+import { parseReleaseReport, type Rejection } from './release-report.ts';
 
 /** Prefix of the published keys. Templates never see them. */
 export const PUBLISHED_PREFIX = '/_roster/renderers/';

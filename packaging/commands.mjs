@@ -2,7 +2,7 @@
  * What the manual pages and shell completions are made from. Bundled, because `npm ci --omit=dev` does not install the
  * packages that it uses.
  */
-export { beyond, version3 } from '../ctl/catalogue.ts';
+export { beyond, listApis, version3 } from '../ctl/catalogue.ts';
 export { Context } from '../ctl/context.ts';
 export { fullProgram } from '../ctl/program.ts';
 export { completion } from '../ctl/shell/completion.ts';

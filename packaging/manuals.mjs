@@ -13,6 +13,7 @@ import {
   completion,
   completionScript,
   fullProgram,
+  listApis,
   SHELLS,
   version3,
 } from '../dist/packaging/commands.js';
@@ -81,7 +82,7 @@ const files = new Map();
 for (const shell of SHELLS) {
   const nameOf = COMPLETION_FILES[shell];
   files.set(`completion/${shell}/${nameOf('roster')}`, completionScript(shell, 'roster', places));
-  files.set(`completion/${shell}/${nameOf('rosterctl')}`, await completion(shell, context));
+  files.set(`completion/${shell}/${nameOf('rosterctl')}`, await completion(shell, context, listApis()));
 }
 files.set('man/rosterctl.1', await rosterctlPage());
 for (const page of pages) {

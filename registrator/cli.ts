@@ -5,7 +5,9 @@
 
 import { Command } from 'commander';
 import { similarNames } from '../core/util/similar-names.ts';
-import { type CliContext, quiet, reportUsageError, UsageError } from './command/context.ts';
+import { UsageError } from '../core/util/usage-error.ts';
+import type { AgentCliContext } from './command/agent-context.ts';
+import { quiet, reportUsageError } from './command/context.ts';
 import { parseRegistryUri, withOwnFlags } from './command/registry-uri.ts';
 import { type AgentFlags, addAgentFlags, filesFormatOption, runAgent } from './command/run-agent.ts';
 import { addExecFlags, type ExecFlags, runWrapped } from './command/run-exec.ts';
@@ -16,13 +18,11 @@ import { addStoreFlags } from './command/store-flags.ts';
 
 const COMMANDS: readonly string[] = ['exec', 'explain', 'validate', 'help'];
 
-export type { CliContext } from './command/context.ts';
-
 /**
  * Runs `roster registrator` with the arguments that follow these words. Resolves with the exit status: 2 for a usage
  * error, otherwise that of the command. `exec` has the status of the wrapped command.
  */
-export async function runRegistrator(argv: readonly string[], context: CliContext = {}): Promise<number> {
+export async function runRegistrator(argv: readonly string[], context: AgentCliContext = {}): Promise<number> {
   let status = 0;
   try {
     const words = withOwnFlags(argv);
@@ -51,7 +51,7 @@ gliderlabs/registrator options are also accepted. -ttl-refresh, -retry-attempts
 and -retry-interval have no effect because the agent always renews and retries.`;
 
 /** Returns the command to mount under `roster`. Calls `done` with the exit status when it has run. */
-export function registratorCommand(context: CliContext, done: (status: number) => void): Command {
+export function registratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
   const env = context.env ?? process.env;
   const command = new Command('roster registrator')
     .description('register services from Docker containers, Kubernetes, service files or a wrapped command')

@@ -10,22 +10,10 @@ import type { FlapDamper } from './health/flap-damper.ts';
 import { HostState } from './health/host-state.ts';
 import type { WithdrawalGuard } from './health/withdrawal-guard.ts';
 import { OverrideIndex } from './override-index.ts';
-import type { Service } from './service.ts';
+import { fullName, type Service } from './service.ts';
 
 /** Limit on the services in maintenance, which outlasts its service. The oldest entry is dropped first. */
 export const MAINTAINED_MAX = 10_000;
-
-/** Every pass looks up every service, and a new string would have to be hashed each time. */
-const fullNames = new WeakMap<object, string>();
-
-/** Returns `<name>/<id>`, which identifies a service. */
-export function fullName(service: Pick<Service, 'name' | 'id'>): string {
-  const known = fullNames.get(service);
-  if (known !== undefined) return known;
-  const name = `${service.name}/${service.id}`;
-  fullNames.set(service, name);
-  return name;
-}
 
 /** A Consul service stays in maintenance mode when it is registered again with another name or port. */
 const maintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));

@@ -1,6 +1,8 @@
 /** The command line of `roster exec`, which configures a command without loading the agent. */
 import { hostname } from 'node:os';
 import { Command } from 'commander';
+import { UsageError } from '../core/util/usage-error.ts';
+import { wholeNumber } from '../lib/cli/values.ts';
 import type { SignalScope } from '../lib/process/signal-routing.ts';
 import { addCheckFlags, type CheckFlags, readChecks } from './command/check-flags.ts';
 import {
@@ -10,17 +12,8 @@ import {
   openUpdater,
   signalScopeOption,
 } from './command/config-flags.ts';
-import {
-  addLogFlags,
-  type CliContext,
-  type LogFlags,
-  makeLog,
-  quiet,
-  reportUsageError,
-  UsageError,
-} from './command/context.ts';
+import { addLogFlags, type CliContext, type LogFlags, makeLog, quiet, reportUsageError } from './command/context.ts';
 import { addStoreFlags, openStore, type StoreFlags, storeSettings } from './command/store-flags.ts';
-import { wholeNumber } from './command/values.ts';
 import { watchLocalHealth } from './exec/health.ts';
 import { Supervisor } from './exec/supervisor.ts';
 

@@ -1,9 +1,7 @@
 /** Makes the records that tell people why services fail and which keys they read (`model/`). */
-import { stripVTControlCharacters } from 'node:util';
 import type { Logger } from '../lib/host/log.ts';
 import {
   FAILED_CHECKS_MAX,
-  FAILURE_TEXT_MAX,
   FAILURES_MAX,
   FAILURES_PREFIX,
   type FailedCheck,
@@ -11,8 +9,8 @@ import {
 } from '../model/services/failure.ts';
 import { formatEndpoint } from '../model/services/instance.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../model/services/reads.ts';
-import { fullName } from './desired.ts';
-import type { Service } from './service.ts';
+import { safeText } from './safe-text.ts';
+import { fullName, type Service } from './service.ts';
 import type { RecordSource } from './write/records.ts';
 
 export class Reports implements RecordSource {
@@ -136,15 +134,4 @@ function readsRecords(agent: string, services: readonly Service[]): [string, str
 
 function isoTime(ms: number): string {
   return new Date(ms).toISOString();
-}
-
-/** Output of commands can have colours, or characters that would change what a terminal or a page shows. */
-export function safeText(text: string): string {
-  const plain = stripVTControlCharacters(text)
-    .replaceAll('\r\n', '\n')
-    .replace(/[^\P{Cc}\n\t]|[\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, '')
-    .replace(/\p{Cs}/gu, '\ufffd')
-    .trim();
-  const characters = [...plain.slice(0, 2 * FAILURE_TEXT_MAX + 2)];
-  return characters.length <= FAILURE_TEXT_MAX ? plain : `${characters.slice(0, FAILURE_TEXT_MAX - 3).join('')}...`;
 }

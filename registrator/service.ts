@@ -46,3 +46,15 @@ export function imageName(image: string, imageId = ''): string {
   const last = image.slice(image.lastIndexOf('/') + 1);
   return last.split(/[:@]/, 1)[0]!;
 }
+
+/** Every pass looks up every service, and a new string would have to be hashed each time. */
+const fullNames = new WeakMap<object, string>();
+
+/** Returns `<name>/<id>`, which identifies a service. */
+export function fullName(service: Pick<Service, 'name' | 'id'>): string {
+  const known = fullNames.get(service);
+  if (known !== undefined) return known;
+  const name = `${service.name}/${service.id}`;
+  fullNames.set(service, name);
+  return name;
+}

@@ -9,7 +9,7 @@ import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
 import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
-import type { CliContext } from '../registrator/cli.ts';
+import type { AgentCliContext } from '../registrator/command/agent-context.ts';
 import { AuditLog } from './config/audit-log.ts';
 import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
@@ -126,7 +126,7 @@ const commands: Readonly<Record<string, Command>> = {
 /** For commands that handle stop signals themselves once they are loaded. */
 async function runWithOwnSignals(
   args: string[],
-  load: () => Promise<(args: string[], context: CliContext) => Promise<number>>,
+  load: () => Promise<(args: string[], context: AgentCliContext) => Promise<number>>,
 ): Promise<number> {
   const descriptors = listInheritedDescriptors();
   const started = endAtSignals();

@@ -7,7 +7,8 @@ import { startAgent } from '../../registrator/agent.ts';
 import { OnDemandCatalog } from '../../registrator/catalog/on-demand.ts';
 import { shuffleEndpoints } from '../../registrator/command/store-flags.ts';
 import { OverrideWatch } from '../../registrator/operate/overrides.ts';
-import type { Sink, Source } from '../../registrator/source.ts';
+import type { Sink } from '../../registrator/sink.ts';
+import type { Source } from '../../registrator/source.ts';
 import { defaultLayouts } from '../../registrator/write/layouts.ts';
 import { hostnameOf, INSTANCES_PER_SERVICE, instancesOf, type Plan, POPULAR_SERVICE, TTL_SECONDS } from './plan.ts';
 

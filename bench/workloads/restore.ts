@@ -3,13 +3,12 @@
  * meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasCaughtUp } from '../catchup.ts';
 import { Load } from '../load.ts';
 import { type Figures, figuresOf, work } from '../measurement.ts';
 import { memoryOf } from '../proc.ts';
 import { CONNECTIONS_MAX, VALUE_BYTES } from '../puts.ts';
 import type { ClusterUnderTest, MemberUnderTest } from '../servers.ts';
-import { leaderOf, statusOf } from '../status.ts';
+import { hasCaughtUp, leaderOf, statusOf } from '../status.ts';
 import { puts } from './put.ts';
 import { oneByOne, recorded, type Section } from './section.ts';
 

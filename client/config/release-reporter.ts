@@ -2,13 +2,13 @@
 import { hostname } from 'node:os';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import type { Rejection } from '../../model/release-report.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import {
   type ApplicationReport,
   formatSubscriberKey,
   PROGRAMS_PREFIX,
-  type Rejection,
   type SubscriberReport,
 } from '../../model/releases/report.ts';
 import { isDenial } from '../denial.ts';

@@ -5,27 +5,12 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import { CHANGES_DEFAULT } from '../../core/wire/history.ts';
 import { EventType } from '../../core/wire/messages.ts';
-import { isOwnRecord } from '../../model/prefixes.ts';
+import { isOwnRecord } from '../../model/records/system-keys.ts';
 import type { CallTarget } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
-import type { Author } from '../options/authorship.ts';
 import { authorOf, keepsNoHistory } from './authors.ts';
+import type { PastChange, PastPage } from './past-change.ts';
 import { watchedChanges } from './watched-changes.ts';
-
-export interface PastChange {
-  readonly type: 'put' | 'delete';
-  readonly key: ByteString;
-  readonly revision: number;
-  /** Equal to `revision` if the change created the key; 0 for a deletion. */
-  readonly createdRevision: number;
-  readonly author: Author;
-}
-
-export interface PastPage {
-  readonly changes: readonly PastChange[];
-  /** With it as `cursor`, another call goes on after this page; '' at the end. */
-  readonly next: string;
-}
 
 export interface PastOptions {
   readonly pageSize?: number;

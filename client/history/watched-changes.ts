@@ -5,7 +5,7 @@ import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire
 import type { CallTarget, WatchItem } from '../api.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { UNKNOWN_AUTHOR } from '../options/authorship.ts';
-import type { PastChange, PastPage } from './past-changes.ts';
+import type { PastChange, PastPage } from './past-change.ts';
 
 /** Interval at which the server is asked for the progress of the watch. */
 const PROGRESS_MS = 50;

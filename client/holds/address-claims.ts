@@ -12,7 +12,7 @@ import type { Instance } from '../../model/services/instance.ts';
 import type { CallOptions } from '../api.ts';
 import { commitInBatches, readInBatches, type TxnClient } from '../batches.ts';
 import { ignoreDenial } from '../denial.ts';
-import { textOf } from '../text/entry.ts';
+import { textOf } from '../key.ts';
 import { del } from '../txn.ts';
 
 export interface Eviction {

@@ -9,9 +9,9 @@ import { restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/hold
 import type { StoredValue } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
+import { textOf } from '../key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import type { MirrorClient } from '../mirror/mirror.ts';
-import { textOf } from '../text/entry.ts';
 import { BUMPED_REVISIONS_MIN } from '../watch/checkpoint.ts';
 import { CatalogSaver, type CatalogStorage, loadCatalog } from './catalog-storage.ts';
 import { type Probe, Prober, probeTcp } from './prober.ts';

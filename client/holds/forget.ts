@@ -4,8 +4,8 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MARKER_TTL_SECONDS, MARKERS_PREFIX, readMarker } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../api.ts';
+import { textOf } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
-import { textOf } from '../text/entry.ts';
 import { absent, del, unchanged } from '../txn.ts';
 
 export interface Forgotten {

@@ -10,10 +10,9 @@ import {
   readWriterRecord,
   WRITERS_PREFIX,
 } from '../../model/services/hold-marker.ts';
-import { prefixRange } from '../key.ts';
+import { prefixRange, textOf } from '../key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
-import { textOf } from '../text/entry.ts';
 
 /** For more writers, the records of all are mirrored instead. */
 export const SEPARATE_WRITERS_MAX = 64;

@@ -18,8 +18,7 @@ import {
 import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
 import { commitInBatches, readInBatches } from '../batches.ts';
 import { isDenial } from '../denial.ts';
-import { valueBytes } from '../key.ts';
-import { textOf } from '../text/entry.ts';
+import { textOf, valueBytes } from '../key.ts';
 import { del, hasLease, put } from '../txn.ts';
 import { evictMarkers, ignoreRejection, listEvictions, serviceOf } from './address-claims.ts';
 import { type Content, type MarkedInstances, MarkerContents } from './marker-contents.ts';

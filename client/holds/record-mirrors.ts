@@ -7,10 +7,9 @@ import { ALL_SERVICES, formatRange, RECORD_PREFIXES, type RecordRange } from '..
 import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
 import { HOLD_MS_MAX, WRITERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DENIED_RETRY_MS } from '../denial.ts';
-import { prefixRange } from '../key.ts';
+import { prefixRange, textOf } from '../key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror } from '../mirror/mirror.ts';
-import { textOf } from '../text/entry.ts';
 import { followLostMarkers } from './lost-markers.ts';
 
 /** For more services, the whole prefixes are mirrored instead. */

@@ -3,6 +3,7 @@ import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { HeartbeatGroup } from '../api.ts';
+import { LagError } from '../watch/lag-error.ts';
 
 /** A shorter failure is not reported, because it may be a leader election or a restart. */
 export const STALE_AFTER_MS = 3_000;
@@ -22,9 +23,6 @@ export type Freshness =
       /** When the data was last known to be current; undefined if it never was. */
       readonly confirmedAt: Date | undefined;
     };
-
-/** The store is healthy, but the reader does not keep up with it. */
-export class LagError extends Error {}
 
 interface Source {
   /** By `Date.now()`; 0 for never. */

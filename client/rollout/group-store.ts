@@ -27,8 +27,7 @@ import {
 } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../api.ts';
 import { isDenial, isPermitted } from '../denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../key.ts';
-import { textOf } from '../text/entry.ts';
+import { type KeyRange, keyBytes, prefixRange, textOf } from '../key.ts';
 import { del, get, present, put, unchanged, unchangedSince } from '../txn.ts';
 
 export interface GroupSnapshot extends Group {

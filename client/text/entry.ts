@@ -1,6 +1,7 @@
 /** Pairs of the store as applications see them: text, with the bytes beside it. */
-import { asBuffer, byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
+import { textOf } from '../key.ts';
 import type { Author } from '../options/authorship.ts';
 
 /** A key with its value. */
@@ -31,8 +32,4 @@ export function entryOf({ key, value, mod_revision, create_revision, version, le
     version,
     lease: lease === 0n ? undefined : lease,
   };
-}
-
-export function textOf(bytes: Uint8Array): string {
-  return asBuffer(bytes).toString('utf8');
 }

@@ -10,13 +10,13 @@ import { Client, type ClientOptions } from '../client.ts';
 import { Config, type ConfigOptions } from '../config/config.ts';
 import type { RegisterOptions, Registration } from '../discovery/registration.ts';
 import type { ResolveOptions, Service } from '../discovery/service.ts';
-import { keyBytes } from '../key.ts';
+import { keyBytes, textOf } from '../key.ts';
 import type { KeyCalls } from '../key-calls.ts';
 import { NamespacedClient } from '../namespaced-client.ts';
 import { KeptKey } from '../presence/kept-key.ts';
 import type { KeepOptions } from '../presence/kept-keys.ts';
 import { Changes, type ChangesOptions } from './changes.ts';
-import { type Entry, textOf } from './entry.ts';
+import type { Entry } from './entry.ts';
 import { Listing, type ListOptions } from './listing.ts';
 import {
   type EntryOptions,

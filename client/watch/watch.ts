@@ -7,7 +7,7 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type Event, type ResponseHeader, WatchCreateRequest, type WatchResponse } from '../../core/wire/messages.ts';
 import type { WatchEvent, WatchHeartbeat, WatchHistory, WatchItem } from '../api.ts';
-import { LagError } from '../mirror/freshness.ts';
+import { LagError } from './lag-error.ts';
 
 /**
  * Limits on the queue of one watch. Past them, the watch is cancelled on the server, and resumed at its position when

@@ -23,7 +23,7 @@ import { type Event, EventType, type KeyValue } from '../../core/wire/messages.t
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { valueText } from '../../lib/text/byte-text.ts';
-import { isReport } from '../../model/prefixes.ts';
+import { isReport } from '../../model/records/system-keys.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import type { EtcdClient } from '../../client/api.ts';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
-import { formatSubscriberKey, type Rejection, type SubscriberReport } from '../../model/releases/report.ts';
+import type { Rejection } from '../../model/release-report.ts';
+import { formatSubscriberKey, type SubscriberReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 
 export class SubscriberReports {

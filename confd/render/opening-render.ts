@@ -15,7 +15,8 @@ import { ServiceReader } from '../services/service-reader.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import { TemplateError } from '../templates/handlebars.ts';
 import type { NameCache } from '../templates/name-lookups.ts';
-import type { CompiledTemplate, RenderMoment } from '../templates/template-engine.ts';
+import type { RenderMoment } from '../templates/render-inputs.ts';
+import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { outsideKeys } from './outside-keys.ts';
 
 const NOT_SHOWN = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');

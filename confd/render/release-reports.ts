@@ -1,7 +1,7 @@
 /** Reports which releases each template runs, for `--publish`, and rejects a canary that a template cannot use. */
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
+import type { Rejection, ReleaseReport } from '../../model/release-report.ts';
 import { describeOutcome, HIDDEN_REASON, isSameApplication } from '../../model/releases/assignment.ts';
-import type { Rejection, ReleaseReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 

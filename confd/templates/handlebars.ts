@@ -13,8 +13,8 @@ import { keepBackslashes } from './engine-choice.ts';
 import { formatTime, printf } from './format-helpers.ts';
 import { expectFlat } from './handlebars-nesting.ts';
 import { renderBudget, withBudget } from './render-budget.ts';
+import type { RenderMoment } from './render-inputs.ts';
 import { listInstances, listServices } from './service-helpers.ts';
-import type { RenderMoment } from './template-engine.ts';
 import {
   bareRecord,
   contains,

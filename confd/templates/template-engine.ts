@@ -4,22 +4,12 @@
  */
 
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
-import type { NameLookups } from '../../lib/go-template/function.ts';
-import type { ServiceSource } from '../../lib/go-template/services.ts';
 import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
-import type { KeyPair, Reader } from '../keys/reader.ts';
+import type { Reader } from '../keys/reader.ts';
 import { chooseEngine, difference, type Engine } from './engine-choice.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
-
-/** What a render can use besides the keys. */
-export interface RenderMoment {
-  readonly names: NameLookups;
-  readonly services?: ServiceSource | undefined;
-  readonly now: Date;
-  /** With `for_each`, the pair of this file, which is the initial context of the template. */
-  readonly item?: KeyPair | undefined;
-}
+import type { RenderMoment } from './render-inputs.ts';
 
 export interface CompiledTemplate {
   readonly engine: Engine;

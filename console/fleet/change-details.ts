@@ -1,5 +1,6 @@
 /** Reads more about past changes. The first screen does not need this, so it is kept out of changes.ts. */
-import { isReport } from '../../model/prefixes.ts';
+
+import { isReport } from '../../model/records/system-keys.ts';
 import type { Bytes } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { type Change, PAGE, readChanges } from './changes.ts';

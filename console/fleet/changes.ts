@@ -4,7 +4,7 @@
  */
 import { computed, signal, untracked } from '@preact/signals';
 import { isUserChange } from '../../model/authors.ts';
-import { isReport } from '../../model/prefixes.ts';
+import { isReport } from '../../model/records/system-keys.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { revision, watch } from '../store/live.ts';

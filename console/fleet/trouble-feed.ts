@@ -1,11 +1,11 @@
 /** Keeps the bar's summary of problems (trouble.ts) current. */
 import { effect } from '@preact/signals';
 import { groupBy } from '../../model/fleet/group.ts';
-import { trouble } from '../trouble.ts';
 import { followDeferredProblems } from './deferred-problems.ts';
 import { quorum } from './members.ts';
 import { moment } from './phrase.ts';
 import { followFleet, problems } from './problems.ts';
+import { trouble } from './trouble.ts';
 
 export function feedTrouble(): () => void {
   const stops = [followFleet(), followDeferredProblems(), effect(summarize)];

@@ -1,12 +1,7 @@
 /** Loads the question before an undo when somebody wants one, because the first screen has to be small. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Change } from './changes.ts';
-
-export interface UndoProps {
-  readonly change: Change;
-  readonly onClose: () => void;
-}
+import type { UndoProps } from './undo-props.ts';
 
 export function UndoLater(props: UndoProps): JSX.Element | null {
   const [loaded, setLoaded] = useState<{ readonly Undo: ComponentType<UndoProps> }>();

@@ -13,7 +13,7 @@ import { when } from '../text/when.ts';
 import { valuesOf } from './change-details.ts';
 import type { Change } from './changes.ts';
 import { personOf } from './problems.ts';
-import type { UndoProps } from './undo-later.tsx';
+import type { UndoProps } from './undo-props.ts';
 
 /** Undefined: the key did not exist. */
 type Values = readonly (Bytes | undefined)[];

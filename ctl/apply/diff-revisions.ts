@@ -8,9 +8,8 @@ import { type ByteString, bytesEqual } from '../../core/util/bytes.ts';
 import { tableLines } from '../../core/util/text-table.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
-import { preview } from '../keys/du.ts';
 import { unsupported } from '../output/print.ts';
-import { keyJson } from '../output/text.ts';
+import { keyJson, preview } from '../output/text.ts';
 import { textPrefix } from '../v3/key-range.ts';
 
 export async function diffRevisions(

@@ -4,7 +4,7 @@ import type { KeyValue } from '../../client/index.ts';
 import { prefixRange } from '../../client/key.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
-import { isOwnRecord } from '../../model/prefixes.ts';
+import { isOwnRecord } from '../../model/records/system-keys.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { takesBytes } from '../input.ts';
 import { folderOf } from '../keys/children.ts';

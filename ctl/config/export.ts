@@ -1,7 +1,6 @@
 /** Prints a merged configuration in a format that other programs read. */
-import { prefixRange } from '../../client/key.ts';
+import { prefixRange, textOf } from '../../client/key.ts';
 import { readAll } from '../../client/pages.ts';
-import { textOf } from '../../client/text/entry.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToText } from '../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP } from '../../lib/formats/depth.ts';
 import { SchemaError } from '../../lib/formats/schema/schema.ts';

@@ -13,8 +13,6 @@ import { AT_TEXT, revisionFor } from '../past/at.ts';
 import { integer } from '../v3/numbers.ts';
 import { folderOf } from './children.ts';
 
-const PREVIEW_CHARACTERS = 60;
-
 export function addExploreCommands(program: Command, context: Context): void {
   takesBytes(program.command('du [args...]'))
     .usage('[options] [prefix]')
@@ -84,10 +82,4 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
       ]),
     json: () => JSON.stringify(rows.map((row) => ({ ...row, name: keyJson(row.name) }))),
   });
-}
-
-/** The start of a value, quoted. */
-export function preview(value: Uint8Array): string {
-  const text = goQuote(value);
-  return text.length <= PREVIEW_CHARACTERS ? text : `${text.slice(0, PREVIEW_CHARACTERS)}... (${value.length} bytes)`;
 }

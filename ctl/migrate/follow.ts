@@ -5,10 +5,10 @@
  */
 
 import type { Event, RequestOp, WatchItem } from '../../client/index.ts';
-import { LagError } from '../../client/mirror/freshness.ts';
 import { tail } from '../../client/mirror/mirror.ts';
 import { del, put } from '../../client/txn.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
+import { LagError } from '../../client/watch/lag-error.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';

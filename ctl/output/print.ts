@@ -9,14 +9,6 @@ import type { MessageType } from '../../core/wire/schema.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { goJson } from './go-json.ts';
 
-export const FORMATS = ['simple', 'fields', 'json', 'table', 'protobuf'] as const;
-/** Only for `config show`. */
-const EXPORT_FORMATS = ['env', 'yaml', 'properties'] as const;
-type ExportFormat = (typeof EXPORT_FORMATS)[number];
-export const isExportFormat = (format: string): format is ExportFormat =>
-  EXPORT_FORMATS.some((each) => each === format);
-export type Format = (typeof FORMATS)[number] | ExportFormat;
-
 /** A response and its formats. Missing formats are not supported. */
 export interface Answer<T extends object> {
   type: MessageType<T>;

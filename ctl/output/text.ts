@@ -6,6 +6,7 @@ import { textToBytes } from '../../lib/text/byte-text.ts';
 export { humanBytes } from '../../core/util/human-bytes.ts';
 
 import type { Context } from '../context.ts';
+import { goQuote } from '../go-text.ts';
 
 /** A lease id as 16 hexadecimal digits (Go's %016x of an int64, so a negative id has a sign). */
 export function hexId(id: bigint): string {
@@ -43,4 +44,12 @@ export function keyJson(key: string): string {
 /** A value in JSON: text, or `{"base64": ...}` if it is not UTF-8. */
 export function valueJson(value: Uint8Array): string | { base64: string } {
   return utf8ToText(value) ?? { base64: toBase64(value) };
+}
+
+const PREVIEW_CHARACTERS = 60;
+
+/** The start of a value, quoted. */
+export function preview(value: Uint8Array): string {
+  const text = goQuote(value);
+  return text.length <= PREVIEW_CHARACTERS ? text : `${text.slice(0, PREVIEW_CHARACTERS)}... (${value.length} bytes)`;
 }

@@ -2,8 +2,7 @@
  * The past of one key as release 0.1.0 printed it, the newest change last. Scripts read these lines, for example to find
  * the revision for `rosterctl restore`.
  */
-import { preview } from '../keys/du.ts';
-import { shortHexId } from '../output/text.ts';
+import { preview, shortHexId } from '../output/text.ts';
 import type { Valued } from './values.ts';
 
 /** `changes`: the newest one first. */

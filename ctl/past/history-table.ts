@@ -1,13 +1,12 @@
 /** The table of `rosterctl history`: when, who and what in columns, and why, if a reason was given, below. */
 
-import type { Author } from '../../client/index.ts';
+import { shownWho } from '../output/author.ts';
 import { printable } from '../output/columns.ts';
 import { chunks, wrapped } from '../output/wrap.ts';
 import { shownKey, shownValue } from '../state/change-text.ts';
 import { shortTime } from './time.ts';
 import type { Valued } from './values.ts';
 
-const WHO_MAX = 20;
 /** Characters that a value needs at least, beside its key. */
 const VALUE_MIN = 12;
 const GAP = '  ';
@@ -37,14 +36,6 @@ export function historyTable(changes: readonly Valued[], width: number, withKeys
       lines.push(`${indent}${GAP}${line}`);
   }
   return lines;
-}
-
-export function shownWho({ kind, name = '-' }: Author): string {
-  if (kind === 'lease') return 'lease expired';
-  // Names of users may have any characters.
-  const safe = name.replace(/[\p{Cc}\p{Cf}]/gu, '?');
-  const shown = safe.length > WHO_MAX ? `${safe.slice(0, WHO_MAX - 3)}...` : safe;
-  return kind === 'claimed' ? `${shown} (unverified)` : shown;
 }
 
 /** As in the output of diff and restore: + created, ~ changed, - deleted. */

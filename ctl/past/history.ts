@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander';
 import { keepsNoHistory } from '../../client/history/authors.ts';
-import { type PastChange, pastChanges } from '../../client/history/past-changes.ts';
-import type { KeyRange } from '../../client/key.ts';
-import { prefixRange } from '../../client/key.ts';
+import type { PastChange } from '../../client/history/past-change.ts';
+import { pastChanges } from '../../client/history/past-changes.ts';
+import { type KeyRange, prefixRange } from '../../client/key.ts';
 import { toBase64 } from '../../core/util/bytes.ts';
 import { shellWord } from '../../core/util/shell-words.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';

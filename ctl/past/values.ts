@@ -1,5 +1,6 @@
 /** The values that past changes wrote: read at their revisions, several at once. */
-import type { PastChange } from '../../client/history/past-changes.ts';
+
+import type { PastChange } from '../../client/history/past-change.ts';
 import type { KeyValue } from '../../client/index.ts';
 import { RosterError } from '../../core/errors.ts';
 import { CommandError, type Context } from '../context.ts';

@@ -2,8 +2,8 @@
 import { ProgressReader } from '../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { runCommand } from '../../lib/process/command.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import { runCommand } from '../../lib/process/command.ts';
 import { loadCanaryChanges } from '../../model/releases/assignment.ts';
 import { type CanaryFault, CanaryMonitor } from '../../model/releases/canary-monitor.ts';
 import type { CanaryState } from '../../model/releases/state.ts';

@@ -1,7 +1,7 @@
 /** Adds what the history of a Roster store knows to the status of instances. etcd keeps no times or reasons. */
 import { isDenial } from '../../client/denial.ts';
 import { authorsOf } from '../../client/history/authors.ts';
-import { textOf } from '../../client/text/entry.ts';
+import { textOf } from '../../client/key.ts';
 import { hasCode } from '../../core/errors.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { InstanceStatus } from '../../model/fleet/instance-status.ts';
@@ -9,7 +9,7 @@ import { findStateRevision } from '../../model/fleet/state-change.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import type { Context } from '../context.ts';
-import { shownWho } from '../past/history-table.ts';
+import { shownWho } from '../output/author.ts';
 import type { StoredRecord, View } from './read-fleet.ts';
 
 /** Without an override, a later change of the instance's key makes `since` later than the start of the state. */

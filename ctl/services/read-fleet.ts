@@ -1,8 +1,7 @@
 /** Reads the keys that describe services and nodes, all at one revision. */
 import { isDenial } from '../../client/denial.ts';
-import { prefixRange } from '../../client/key.ts';
+import { prefixRange, textOf } from '../../client/key.ts';
 import { readPages } from '../../client/pages.ts';
-import { textOf } from '../../client/text/entry.ts';
 import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import { buildFleet, type Fleet } from '../../model/fleet/fleet.ts';

@@ -1,5 +1,6 @@
 /** Changes the state or the weight of overrides and keeps the other, even if another operator writes at the same time. */
-import { textOf } from '../../client/text/entry.ts';
+
+import { textOf } from '../../client/key.ts';
 import { del, get, nested, pairAt, put, unchanged } from '../../client/txn.ts';
 import type { Compare, KeyValue } from '../../core/wire/messages.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';

@@ -1,13 +1,14 @@
 /** version, options and completion. These commands need no server. */
 import type { Command } from 'commander';
 import { ROSTER_COMMIT, ROSTER_VERSION } from '../../server/config/version.ts';
+import type { Group } from '../command-group.ts';
 import { CommandError, type Context, Exit } from '../context.ts';
 import { globalOptions } from '../globals.ts';
 
 /** The version of the etcd API that rosterctl supports. */
 const API_VERSION = '3.7';
 
-export function addAboutCommands(program: Command, context: Context): void {
+export function addAboutCommands(program: Command, context: Context, apis: readonly (readonly Group[])[]): void {
   program
     .command('version')
     .description('Prints the version of rosterctl')
@@ -49,6 +50,6 @@ Examples:
       if (args.length !== 1 || shell === undefined) {
         throw new CommandError(`completion requires one of these shells: ${SHELLS.join(', ')}`, Exit.BAD_ARGUMENTS);
       }
-      context.io.stdout.write(await completion(shell, context));
+      context.io.stdout.write(await completion(shell, context, apis));
     });
 }

@@ -1,19 +1,18 @@
 /** Collects all commands, subcommands and flags of rosterctl for its completion scripts. */
 import type { Command } from 'commander';
-import { beyond, version2, version3 } from '../catalogue.ts';
+import type { Group } from '../command-group.ts';
 import type { Context } from '../context.ts';
 import { fullProgram } from '../program.ts';
 import { completionScript, type Place, type Shell } from './completion-scripts.ts';
 
-export async function completion(shell: Shell, context: Context): Promise<string> {
-  return completionScript(shell, 'rosterctl', await placesOf(context));
+export async function completion(shell: Shell, context: Context, apis: readonly (readonly Group[])[]): Promise<string> {
+  return completionScript(shell, 'rosterctl', await placesOf(context, apis));
 }
 
 /** Covers both APIs: for a name with two meanings, the flags of both are offered. */
-async function placesOf(context: Context): Promise<Place[]> {
+async function placesOf(context: Context, apis: readonly (readonly Group[])[]): Promise<Place[]> {
   const places = new Map<string, Place>();
-  const programs = [await fullProgram([...version3, ...beyond], context), await fullProgram(version2, context)];
-  for (const program of programs) collect(program, '', places);
+  for (const groups of apis) collect(await fullProgram(groups, context), '', places);
   return [...places.values()];
 }
 

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { type Context, PlainError } from '../context.ts';
 import { readUserAndPassword } from '../credentials.ts';
 import { askSecret } from '../prompt.ts';
+import { getStore } from './current-store.ts';
 import { Exit2 } from './exit.ts';
 import { type Call2, json, messageOf } from './store.ts';
 
@@ -51,7 +52,7 @@ const refusal = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
 
 /** Returns the response of a successful call to /v2/auth. */
 async function call(context: Context, what: Call2): Promise<unknown> {
-  const reply = await context.store2.call(what);
+  const reply = await getStore(context).call(what);
   if (reply.status !== 200 && reply.status !== 201) throw refusal(messageOf(reply));
   return reply.text.trim() === '' ? undefined : json(reply);
 }
@@ -70,7 +71,7 @@ function nameOf(args: readonly string[], what: string): string {
 }
 
 async function exists(context: Context, path: string): Promise<boolean> {
-  return (await context.store2.call({ method: 'GET', path })).status === 200;
+  return (await getStore(context).call({ method: 'GET', path })).status === 200;
 }
 
 async function addUser(context: Context, args: readonly string[]): Promise<void> {

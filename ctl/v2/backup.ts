@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { type Context, PlainError } from '../context.ts';
 import { integer } from '../v3/numbers.ts';
+import { getStore } from './current-store.ts';
 import { badArguments, Exit2, failure } from './exit.ts';
 import { keyError, keyPath } from './keys-api.ts';
 import { type Entry04, entriesOf } from './snapshot-04.ts';
@@ -75,6 +76,6 @@ async function importSnapshot(context: Context, flags: ImportFlags): Promise<voi
 async function copy(context: Context, { key, value, ttlSeconds }: Entry04): Promise<void> {
   const ttl = ttlSeconds === undefined ? undefined : Math.max(ttlSeconds, TTL_SECONDS_MIN);
   const form = { value, ...(ttl !== undefined && { ttl: String(ttl) }) };
-  const reply = await context.store2.call({ method: 'PUT', path: keyPath(key), form });
+  const reply = await getStore(context).call({ method: 'PUT', path: keyPath(key), form });
   if (reply.status !== 200 && reply.status !== 201) throw keyError(reply);
 }

@@ -10,6 +10,7 @@ import type { Context } from '../context.ts';
 import { readUserAndPassword } from '../credentials.ts';
 import { discovered } from '../discovery.ts';
 import { expectText } from '../input.ts';
+import { setStore } from './current-store.ts';
 import { badArguments } from './exit.ts';
 import { Store2 } from './store.ts';
 
@@ -71,7 +72,7 @@ export function addGlobals2(program: Command, context: Context): void {
       `\nFlags can also be set with these environment variables:\n  ${Object.values(VARIABLES).join('\n  ')}`,
     )
     .hook('preAction', async () => {
-      context.store2 = await storeOf(program, context);
+      setStore(context, await storeOf(program, context));
     });
 }
 

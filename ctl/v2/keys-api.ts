@@ -3,6 +3,7 @@
 import type { Context } from '../context.ts';
 import { PlainError } from '../context.ts';
 import { goString } from '../output/go-json.ts';
+import { getStore } from './current-store.ts';
 import { Exit2, failure } from './exit.ts';
 import { type Call2, json, type Reply2 } from './store.ts';
 
@@ -40,7 +41,7 @@ export function keyPath(key: string): string {
 
 /** Sends one request. Rejects with the server's error in etcdctl's format. */
 export async function callKeys(context: Context, call: Call2): Promise<Event2> {
-  const reply = await context.store2.call(call);
+  const reply = await getStore(context).call(call);
   if (reply.status === 200 || reply.status === 201) return eventOf(reply);
   throw keyError(reply);
 }
@@ -67,11 +68,11 @@ const EVENT_INDEX_CLEARED = 401;
 
 /** Prints the event, except for a directory in plain output, which has nothing to show. */
 export function printUnlessPlainDirectory(context: Context, event: Event2): void {
-  if (event.node.dir !== true || context.store2.settings.output !== 'simple') printEvent(context, event);
+  if (event.node.dir !== true || getStore(context).settings.output !== 'simple') printEvent(context, event);
 }
 
 export function printEvent(context: Context, event: Event2): void {
-  const { output } = context.store2.settings;
+  const { output } = getStore(context).settings;
   const { node, prevNode, action, index } = event;
   if (output === 'json') {
     context.print(`{"action":${goString(action)},"node":${nodeJson(node)},"prevNode":${nodeJson(prevNode)}}`);

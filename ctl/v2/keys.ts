@@ -5,6 +5,7 @@ import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context.ts';
 import { parseInteger } from '../go-text.ts';
 import { expectText } from '../input.ts';
+import { getStore } from './current-store.ts';
 import { badArguments } from './exit.ts';
 import { callKeys, isDirectory, keyPath, type Node2, printEvent, printUnlessPlainDirectory } from './keys-api.ts';
 
@@ -156,7 +157,7 @@ async function ls(context: Context, args: readonly string[], flags: ListFlags): 
     recursive: String(flags.recursive === true),
   };
   const event = await callKeys(context, { method: 'GET', path: keyPath(args[0] ?? '/'), query });
-  if (context.store2.settings.output !== 'simple') {
+  if (getStore(context).settings.output !== 'simple') {
     printEvent(context, event);
     return;
   }

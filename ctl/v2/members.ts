@@ -4,6 +4,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { CommandError, type Context, PlainError } from '../context.ts';
 import { goQuote } from '../go-text.ts';
 import { checkMovedMember, checkNewMember, initialCluster, listenUrls } from '../members.ts';
+import { getStore } from './current-store.ts';
 import { Exit2, failure } from './exit.ts';
 import { json, type Member2, messageOf } from './store.ts';
 
@@ -32,13 +33,15 @@ export function addMemberCommands(program: Command, context: Context): void {
 const refusal = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
 
 async function clusterHealth(context: Context, forever: boolean): Promise<void> {
-  const members = await context.store2.members().catch((error: unknown) => {
-    if (!(error instanceof CommandError)) throw error;
-    context.print('cluster may be unhealthy: failed to list members');
-    const failed = failure(error.message.trim(), Exit2.SERVER_ERROR);
-    failed.hint = error.hint;
-    throw failed;
-  });
+  const members = await getStore(context)
+    .members()
+    .catch((error: unknown) => {
+      if (!(error instanceof CommandError)) throw error;
+      context.print('cluster may be unhealthy: failed to list members');
+      const failed = failure(error.message.trim(), Exit2.SERVER_ERROR);
+      failed.hint = error.hint;
+      throw failed;
+    });
   for (;;) {
     let healthy = 0;
     for (const member of members) if (await isHealthy(context, member)) healthy++;
@@ -61,7 +64,7 @@ async function isHealthy(context: Context, { id, clientURLs }: Member2): Promise
     return false;
   }
   for (const url of clientURLs) {
-    const { reply, problem } = await context.store2.ask(url, { method: 'GET', path: '/health' });
+    const { reply, problem } = await getStore(context).ask(url, { method: 'GET', path: '/health' });
     if (reply === undefined) {
       context.print(`failed to check the health of member ${id} on ${url}: ${problem}`);
       continue;
@@ -77,7 +80,7 @@ async function isHealthy(context: Context, { id, clientURLs }: Member2): Promise
 }
 
 async function allMembers(context: Context): Promise<Member2[]> {
-  const reply = await context.store2.call({ method: 'GET', path: '/v2/members' });
+  const reply = await getStore(context).call({ method: 'GET', path: '/v2/members' });
   if (reply.status !== 200) throw refusal(messageOf(reply));
   return (json(reply) as { members: Member2[] }).members;
 }
@@ -85,7 +88,7 @@ async function allMembers(context: Context): Promise<Member2[]> {
 async function list(context: Context, args: readonly string[]): Promise<void> {
   if (args.length > 0) throw refusal('No arguments accepted');
   const members = await allMembers(context);
-  const reply = await context.store2.call({ method: 'GET', path: '/v2/members/leader' });
+  const reply = await getStore(context).call({ method: 'GET', path: '/v2/members/leader' });
   if (reply.status !== 200) throw refusal(`Failed to get leader:  ${messageOf(reply)}`);
   const leader = (json(reply) as Member2).id;
   for (const { id, name, peerURLs, clientURLs } of members) {
@@ -103,7 +106,7 @@ async function add(context: Context, args: readonly string[], force: boolean): P
   if (args.length !== 2) throw refusal('Provide a name and a single member peerURL');
   const [name, url] = args as [string, string];
   await checkNewMember(context, await allMembers(context), { name, urls: [url] }, { force });
-  const reply = await context.store2.call({ method: 'POST', path: '/v2/members', body: { peerURLs: [url] } });
+  const reply = await getStore(context).call({ method: 'POST', path: '/v2/members', body: { peerURLs: [url] } });
   if (reply.status !== 201) throw refusal(messageOf(reply));
   const { id } = json(reply) as Member2;
   context.print(`Added member named ${name} with ID ${id} to cluster`);
@@ -128,7 +131,7 @@ async function remove(context: Context, args: readonly string[]): Promise<void> 
   if (!members.some(({ id }) => id === wanted)) {
     throw refusal(`Couldn't find a member in the cluster with an ID of ${wanted}.`);
   }
-  const reply = await context.store2.call({ method: 'DELETE', path: `/v2/members/${wanted}` });
+  const reply = await getStore(context).call({ method: 'DELETE', path: `/v2/members/${wanted}` });
   if (reply.status !== 204 && reply.status !== 200) {
     throw refusal(`Received an error trying to remove member ${wanted}: ${messageOf(reply)}`);
   }
@@ -145,7 +148,7 @@ async function update(context: Context, args: readonly string[], force: boolean)
   const path = `/v2/members/${encodeURIComponent(id)}`;
   const others = (await allMembers(context)).filter((one) => one.id !== id);
   if (!force) checkMovedMember(others, { name: id, urls: urls.split(',') });
-  const reply = await context.store2.call({ method: 'PUT', path, body: { peerURLs: urls.split(',') } });
+  const reply = await getStore(context).call({ method: 'PUT', path, body: { peerURLs: urls.split(',') } });
   if (reply.status !== 204 && reply.status !== 200) throw refusal(messageOf(reply));
   context.print(`Updated member with ID ${id} in cluster`);
 }

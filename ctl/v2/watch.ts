@@ -4,6 +4,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { runForChange } from '../child.ts';
 import { CommandError, type Context } from '../context.ts';
 import { parseInteger } from '../go-text.ts';
+import { getStore } from './current-store.ts';
 import { badArguments } from './exit.ts';
 import { type Event2, eventOf, keyError, keyPath, printEvent } from './keys-api.ts';
 
@@ -55,7 +56,7 @@ async function* changes(context: Context, key: string, flags: WatchFlags): Async
       recursive: String(flags.recursive === true),
       ...(next > 0 && { waitIndex: String(next) }),
     };
-    const reply = await context.store2.call({ method: 'GET', path: keyPath(key), query, patient: true });
+    const reply = await getStore(context).call({ method: 'GET', path: keyPath(key), query, patient: true });
     if (reply.status !== 200) throw keyError(reply);
     if (reply.text.trim() === '') {
       // The server has ended the long poll. Changes before the next request must not be missed.

@@ -3,7 +3,8 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { excerpt, GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
 import { Scratch } from './scratch.ts';
-import { GoTime, timeMethods } from './time.ts';
+import { GoTime } from './time.ts';
+import { timeMethods } from './time-methods.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
 
 /** Returns the method with that name, bound to the value. */

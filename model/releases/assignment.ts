@@ -1,10 +1,10 @@
 /** The instance's side: which release it should run, with which values, and what it reports afterward. */
 import type { ByteText } from '../byte-text.ts';
+import type { Rejection } from '../release-report.ts';
 import type { Store } from '../store.ts';
 import { type Instance, isCanary } from './canary.ts';
 import { releaseKey } from './key-layout.ts';
 import { parseRelease, type ReleaseRecord } from './release.ts';
-import type { Rejection } from './report.ts';
 import { getStableRelease, type ReleaseState } from './state.ts';
 import { type CanaryChange, listCanaryChanges } from './values.ts';
 

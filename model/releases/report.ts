@@ -2,26 +2,14 @@
  * What instances report about releases. Each writes a {@link SubscriberReport} per configuration, so that permissions can
  * be limited to one team. For publishers of 0.2.0, applications and templates also report all configurations in one key.
  */
-import { isObject, isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
+import { isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
+import { isRejection, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
 
 export { SUBSCRIBERS_PREFIX };
 
 /** Followed by the instance name. The value is an {@link ApplicationReport} as JSON. */
 export const PROGRAMS_PREFIX = '/_roster/programs/';
-
-export interface Rejection {
-  readonly release: number;
-  readonly why: string;
-}
-
-/** Both fields are indexed by the prefix of the configuration. */
-export interface ReleaseReport {
-  /** 0 if the configuration has no releases. */
-  readonly runs: Readonly<Record<string, number>>;
-  /** Releases that the instance should run but cannot use. */
-  readonly refuses: Readonly<Record<string, Rejection>>;
-}
 
 export interface ApplicationReport extends ReleaseReport {
   /** For selecting canaries, such as a zone. */
@@ -57,12 +45,3 @@ export function parseSubscriberReport(text: string): SubscriberReport | undefine
     isOptionalString(service);
   return isValid ? (fields as unknown as SubscriberReport) : undefined;
 }
-
-/** Returns undefined if either field is invalid. */
-export function parseReleaseReport(runs: unknown, refuses: unknown): ReleaseReport | undefined {
-  const isValid = isRecordOf(runs, (value) => typeof value === 'number') && isRecordOf(refuses, isRejection);
-  return isValid ? ({ runs, refuses } as ReleaseReport) : undefined;
-}
-
-const isRejection = (value: unknown): boolean =>
-  isObject(value) && typeof value.release === 'number' && typeof value.why === 'string';

@@ -2,18 +2,12 @@
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../fleet/group.ts';
 import { isRecordOf, isString, objectOf } from '../json.ts';
+import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { decodeName, PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';
 import type { Entry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type Instance, isCanary } from './canary.ts';
-import {
-  PROGRAMS_PREFIX,
-  parseReleaseReport,
-  parseSubscriberReport,
-  type Rejection,
-  type ReleaseReport,
-  SUBSCRIBERS_PREFIX,
-} from './report.ts';
+import { PROGRAMS_PREFIX, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
 /** Their reports cover all configurations. */

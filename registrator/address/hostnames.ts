@@ -2,7 +2,7 @@
 import type { Logger } from '../../lib/host/log.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
 import type { Service } from '../service.ts';
-import { chooseAddress, type Lookup, LOOKUP_WAIT_MS, lookupAll, withResolved } from './resolve-hostname.ts';
+import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolved } from './resolve-hostname.ts';
 
 export const REFRESH_MS = 30_000;
 export const RETRY_MS = 5_000;

@@ -4,12 +4,11 @@ import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { isObject } from '../../model/json.ts';
 import type { CheckStatus } from '../../model/services/check-result.ts';
-import { fullName } from '../desired.ts';
 import { serviceOf } from '../files/defined-service.ts';
 import { DefinitionError, readService } from '../files/definition.ts';
 import type { CheckDefinition } from '../health/definition.ts';
-import type { Service } from '../service.ts';
-import type { SourceContext } from '../source.ts';
+import { fullName, type Service } from '../service.ts';
+import type { SourceContext } from '../source-context.ts';
 import { Refusal } from './refusal.ts';
 
 /** Limit on the checks of one service. */

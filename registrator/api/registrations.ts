@@ -7,9 +7,10 @@ import { type Logger, messageOf } from '../../lib/host/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { CheckStatus } from '../../model/services/check-result.ts';
 import { Hostnames } from '../address/hostnames.ts';
-import { fullName } from '../desired.ts';
-import type { Service } from '../service.ts';
-import type { Sink, Source, SourceContext } from '../source.ts';
+import { fullName, type Service } from '../service.ts';
+import type { Sink } from '../sink.ts';
+import type { Source } from '../source.ts';
+import type { SourceContext } from '../source-context.ts';
 import { Refusal } from './refusal.ts';
 import {
   CHECKS_MAX,

@@ -5,9 +5,8 @@
 
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../agent.ts';
-import { fullName } from '../desired.ts';
 import { STORE_WAIT_MS, waitForStore } from '../operate/store-wait.ts';
-import type { Service } from '../service.ts';
+import { fullName, type Service } from '../service.ts';
 import { readJson } from './body.ts';
 import { Refusal } from './refusal.ts';
 import type { Registration } from './registration.ts';

@@ -2,12 +2,11 @@
 import { findLocalError } from '../../lib/host/local-errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import type { CheckResult, CheckStatus } from '../../model/services/check-result.ts';
-import { fullName } from '../desired.ts';
 import { type Check, type CheckState, CheckWarning, type Probe, Verdict } from '../health/check.ts';
 import { type CheckContext, type CheckDefinition, makeCheck } from '../health/definition.ts';
 import { Heartbeats, NO_HEARTBEAT, REPORTED_FAILURE } from '../health/heartbeats.ts';
-import { safeText } from '../reports.ts';
-import type { Service } from '../service.ts';
+import { safeText } from '../safe-text.ts';
+import { fullName, type Service } from '../service.ts';
 import type { RegisteredCheck } from './registration.ts';
 
 /** A TTL probe only reads memory, so a short interval costs little. */

@@ -18,7 +18,8 @@ import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { addressHex } from '../dns/address-hex.ts';
-import { dnsLabel, type Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
+import { dnsLabel } from '../write/layouts.ts';
 import type { ServiceLookup } from './service-lookup.ts';
 import { SetIndex } from './set-index.ts';
 

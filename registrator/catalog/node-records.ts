@@ -1,6 +1,7 @@
 /** A copy of the keys under `/_roster/nodes/`, reduced to what discovery needs. */
+
+import { textOf } from '../../client/key.ts';
 import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
-import { textOf } from '../../client/text/entry.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { type NodeDetails, readExternalNode } from '../../model/fleet/node-details.ts';

@@ -88,3 +88,5 @@ function findFirst(instances: readonly Listed[]): Listed | undefined {
   const precedes = (a: Listed, b: Listed): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
   return instances.length === 0 ? undefined : instances.reduce((first, each) => (precedes(each, first) ? each : first));
 }
+
+export const DEFAULT_DATACENTER = 'dc1';

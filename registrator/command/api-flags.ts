@@ -1,12 +1,13 @@
 /** Flags for the API over which programs register services, and for the ways to find services: DNS and xDS. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { each } from '../../lib/cli/values.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../lib/http/address.ts';
 import { findMetaFault } from '../../model/fleet/node-details.ts';
+import { DEFAULT_DATACENTER } from '../catalog/node.ts';
 import { type ApiSources, apiSources } from '../consul/agent/sources.ts';
-import { DEFAULT_DATACENTER } from '../consul/datacenter.ts';
 import type { TlsFlags } from './server-tls.ts';
-import { domainName, each, keyPrefix, listenAddress } from './values.ts';
+import { domainName, keyPrefix, listenAddress } from './values.ts';
 
 export interface ApiFlags extends TlsFlags {
   api?: ListenAddress[];

@@ -1,8 +1,8 @@
 /** Flags for the health checks of a wrapped command, which `roster exec` and `roster registrator exec` share. */
 import { type Command, InvalidArgumentError } from 'commander';
+import { duration } from '../../lib/cli/values.ts';
 import { CHECK_DEFAULTS, CHECK_INTERVAL_MIN_MS } from '../health/check.ts';
 import type { CheckDefinition } from '../health/definition.ts';
-import { duration } from './values.ts';
 
 export interface CheckFlags {
   checkHttp?: string;

@@ -1,7 +1,10 @@
 /** Flags for the configuration of a wrapped command, which `roster exec` and `roster registrator exec` share. */
 import { constants } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { keyPart } from '../../client/flags/key-part.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { attribute, duration, each } from '../../lib/cli/values.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
@@ -17,9 +20,7 @@ import {
 import type { ChangeAction, CommandConfigSettings } from '../exec/command-config.ts';
 import type { EnvironmentRules } from '../exec/environment.ts';
 import { Updater } from '../exec/updater.ts';
-import { UsageError } from './context.ts';
 import { asUsageError } from './store-flags.ts';
-import { attribute, duration, each, keyPart } from './values.ts';
 
 const GROUP = 'Configuration:';
 const ROLLOUT_GROUP = 'Rolling restarts:';

@@ -1,12 +1,9 @@
-/** Shared by the commands: the environment that callers and tests can replace, and usage errors. */
+/** Shared by the agent's commands and `roster exec`: the environment that callers and tests can replace, and usage errors. */
 import { type Command, CommanderError, Option } from 'commander';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import type { ServiceChange } from '../service.ts';
-
-export { UsageError };
 
 /** The environment of a command. Every part is optional. */
 export interface CliContext {
@@ -23,11 +20,8 @@ export interface CliContext {
   stdio?: 'inherit' | 'ignore';
   /** Inherited file descriptors that a wrapped command also gets. */
   descriptors?: readonly number[];
-  onChange?: (change: ServiceChange) => void;
-  /** Called when the services found at the start are registered. */
+  /** Called when startup is complete: the services are registered, or the command is configured. */
   onReady?: () => void;
-  /** Called when the agent has stopped for a restart, and the next process is waiting for this one to exit. */
-  onHandedOver?: () => void;
 }
 
 export interface LogFlags {

@@ -1,11 +1,11 @@
 /** Flags for Kubernetes as a source. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { AGENT_DEFAULTS, type AgentOptions } from '../agent.ts';
 import { ADDRESS_MODES, type AddressMode } from '../kubernetes/address-modes.ts';
 import type { KubernetesCluster } from '../kubernetes/cluster.ts';
-import { UsageError } from './context.ts';
 
 const DEFAULT_CLUSTER = 'kubernetes';
 /** Replicas must agree on every instance, which rules out local sources and decisions that only one remembers. */

@@ -6,13 +6,13 @@
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import { readMachineId } from '../../lib/host/machine-id.ts';
 import { replaceFileSync } from '../../lib/host/replace-file.ts';
 import { HANDOVER_FILE } from '../state/lease-handover.ts';
 import { compareOrigin, type Machine, saveOrigin } from '../state/origin.ts';
 import { ADDRESS_FILE } from '../state/saved-address.ts';
-import { UsageError } from './context.ts';
 import { hostPart } from './values.ts';
 
 const FILE = 'node-id';

@@ -1,11 +1,10 @@
 /** What `--once` needs for its exit status: whether every service that it found is registered. */
 import { readdirSync } from 'node:fs';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { fullName } from '../desired.ts';
 import { UNPLACED } from '../docker/mistakes.ts';
-import type { Service } from '../service.ts';
-import type { Layout } from '../write/layouts.ts';
-import { UsageError } from './context.ts';
+import { fullName, type Service } from '../service.ts';
+import type { Layout } from '../write/layout.ts';
 
 /**
  * Returns why the folder of service files cannot be read; undefined if it can.

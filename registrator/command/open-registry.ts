@@ -3,11 +3,11 @@ import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../client/client.ts';
 import { type Credentials, currentPassword } from '../../client/login.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { pemOptions } from '../../lib/host/pem.ts';
 import { EtcdRegistry } from '../write/etcd-registry.ts';
 import { RedisRegistry } from '../write/redis-registry.ts';
 import type { Registry } from '../write/registry.ts';
-import { UsageError } from './context.ts';
 import { openStore, type StoreSettings, storeForOthers } from './store-flags.ts';
 
 const RETRY_MS_MAX = 2_000;

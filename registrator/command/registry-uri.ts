@@ -2,7 +2,7 @@
  * Accepts command lines of gliderlabs/registrator: options with one dash, and the registry as a URI behind them, such as
  * `-ip 10.0.0.7 etcd://10.0.0.5:2379/services`.
  */
-import { UsageError } from './context.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 
 export interface RegistryUri {
   readonly endpoints?: string[];

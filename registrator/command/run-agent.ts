@@ -6,6 +6,8 @@
 import { type Command, Option } from 'commander';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { RosterError } from '../../core/errors.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { each, percentage, wholeNumber } from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EngineError } from '../../lib/host/docker/engine.ts';
 import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
@@ -23,11 +25,12 @@ import { OverrideWatch, readOverrides } from '../operate/overrides.ts';
 import { previewWrites } from '../operate/preview.ts';
 import type { Service } from '../service.ts';
 import { entriesOf, faultReporter } from '../write/entries.ts';
-import type { Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
 import { withPermittedLayouts } from '../write/permitted-layouts.ts';
 import { refusalText } from '../write/refusal.ts';
+import type { AgentCliContext } from './agent-context.ts';
 import { type ApiFlags, addApiFlags, sourcesOfApi } from './api-flags.ts';
-import { type CliContext, makeLog, UsageError } from './context.ts';
+import { makeLog } from './context.ts';
 import { addKubernetesFlags, findClusterName, type KubernetesFlags, openKubernetes } from './kubernetes-flags.ts';
 import { CountingLog, folderFault, withheld } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './open-registry.ts';
@@ -35,7 +38,7 @@ import { openServers } from './open-servers.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { RESTART_SIGNAL, StopSignals, untilSignal } from './stop-signals.ts';
 import { type StoreFlags, shuffleEndpoints, storeSettings } from './store-flags.ts';
-import { each, hostOrDomain, listenAddress, percentage, stopPolicy, wholeNumber } from './values.ts';
+import { hostOrDomain, listenAddress, stopPolicy } from './values.ts';
 
 export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags, KubernetesFlags {
   docker: string | boolean;
@@ -152,7 +155,12 @@ export function addAgentFlags(command: Command): Command {
 }
 
 /** @throws UsageError if the flags cannot be used */
-export function agentOptions(flags: AgentFlags, env: Environment, context: CliContext, log?: Logger): AgentOptions {
+export function agentOptions(
+  flags: AgentFlags,
+  env: Environment,
+  context: AgentCliContext,
+  log?: Logger,
+): AgentOptions {
   const cluster = findClusterName(flags);
   const options: AgentOptions = {
     ...serviceOptions(flags, flags.internal, log),
@@ -191,7 +199,7 @@ function engineOf({ docker }: AgentFlags, env: Environment): LocatedEngine {
   }
 }
 
-export async function runAgent(flags: AgentFlags, env: Environment, context: CliContext): Promise<number> {
+export async function runAgent(flags: AgentFlags, env: Environment, context: AgentCliContext): Promise<number> {
   const log = new CountingLog(makeLog(context, flags));
   const options = agentOptions(flags, env, context, log);
   const fault = folderFault(options.files);
@@ -223,7 +231,7 @@ async function preview(
   options: AgentOptions,
   { registry, client }: OpenedRegistry,
   log: Logger,
-  context: CliContext,
+  context: AgentCliContext,
   signal: AbortSignal,
 ): Promise<number> {
   const { layouts = [], hostname, docker, scansAll } = options;
@@ -255,7 +263,7 @@ async function preview(
   return 0;
 }
 
-function failed(reason: string, context: CliContext): number {
+function failed(reason: string, context: AgentCliContext): number {
   (context.writeError ?? ((text) => process.stderr.write(text)))(`error: ${reason}\n`);
   return 1;
 }
@@ -272,7 +280,7 @@ async function follow(
   options: AgentOptions,
   { store, kubernetes }: { store: OpenedRegistry; kubernetes: KubernetesCluster | undefined },
   log: CountingLog,
-  context: CliContext,
+  context: AgentCliContext,
 ): Promise<number> {
   const signals = context.signals ?? process;
   const stop = new StopSignals(signals, [RESTART_SIGNAL]);

@@ -1,17 +1,19 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import type { Command } from 'commander';
+import { keyPart } from '../../client/flags/key-part.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { attribute, duration, wholeNumber } from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { freePort } from '../../lib/host/free-port.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { type ExecOptions, identifyService, runExec } from '../exec/exec.ts';
+import type { AgentCliContext } from './agent-context.ts';
 import { addCheckFlags, type CheckFlags, readChecks } from './check-flags.ts';
 import { addConfigFlags, type ConfigFlags, killAfterOption, openUpdater, signalScopeOption } from './config-flags.ts';
-import { type CliContext, makeLog } from './context.ts';
+import { makeLog } from './context.ts';
 import { openRegistry } from './open-registry.ts';
 import { type ServiceFlags, serviceOptions } from './service-flags.ts';
 import { type StoreFlags, storeSettings } from './store-flags.ts';
-import { attribute, duration, keyPart, wholeNumber } from './values.ts';
 
 export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckFlags {
   name?: string;
@@ -52,7 +54,7 @@ export async function runWrapped(
   flags: ExecFlags,
   self: Command,
   env: Environment,
-  context: CliContext,
+  context: AgentCliContext,
 ): Promise<number> {
   const wanted = flags.port ?? portFromEnv(env.PORT);
   if (wanted === undefined)

@@ -1,6 +1,7 @@
 /** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
 import { RosterError } from '../../core/errors.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { withEtcdctlVariables } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
@@ -16,7 +17,7 @@ import { Heartbeats } from '../health/heartbeats.ts';
 import { explainContainer } from '../operate/explain.ts';
 import { liveStates } from '../operate/live.ts';
 import { refusalText } from '../write/refusal.ts';
-import { type CliContext, UsageError } from './context.ts';
+import type { CliContext } from './context.ts';
 import { openKubernetes } from './kubernetes-flags.ts';
 import { type AgentFlags, agentOptions } from './run-agent.ts';
 import { untilSignal } from './stop-signals.ts';

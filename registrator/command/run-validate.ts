@@ -1,6 +1,7 @@
 /** `roster registrator validate PATH`: lists what the agent would reject or not apply, without a cluster. */
 import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { HOST_CHECKS_MAX } from '../consul/agent/host-checks.ts';
 import { ANY_HOST, type ConsulFile, type FileProblem, mergeFiles } from '../consul/definition/config-file.ts';
@@ -8,8 +9,8 @@ import { listOmissions } from '../consul/definition/schema.ts';
 import { type Dialect, defaultDialect } from '../files/dialect.ts';
 import { EMPTY_FILE, isDefinitionFile, isEmpty, parseDefinitions } from '../files/format.ts';
 import { FILES_MAX, readDefinitionText, resolveDefinitions } from '../files/read.ts';
-import { safeText } from '../reports.ts';
-import { type CliContext, UsageError } from './context.ts';
+import { safeText } from '../safe-text.ts';
+import type { CliContext } from './context.ts';
 
 interface Findings {
   readonly errors: FileProblem[];

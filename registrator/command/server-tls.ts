@@ -1,7 +1,8 @@
 /** The certificates of the API and of the xDS server. */
+
+import { UsageError } from '../../core/util/usage-error.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { readTls, type TlsFiles } from '../../lib/http/certificate.ts';
-import { UsageError } from './context.ts';
 
 export interface TlsFlags {
   apiCertFile?: string;

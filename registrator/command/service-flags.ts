@@ -1,15 +1,18 @@
 /** Flags for the names, addresses and keys of services, which the agent and `exec` share. */
 
 import type { Command } from 'commander';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { each, readWith, wholeNumber } from '../../lib/cli/values.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../address/rules.ts';
 import type { AgentOptions } from '../agent.ts';
 import { splitList } from '../metadata/settings.ts';
-import { defaultLayouts, LAYOUT_NAMES, type Layout, parseLayout } from '../write/layouts.ts';
-import { addLogFlags, type LogFlags, UsageError } from './context.ts';
+import type { Layout } from '../write/layout.ts';
+import { defaultLayouts, LAYOUT_NAMES, parseLayout } from '../write/layouts.ts';
+import { addLogFlags, type LogFlags } from './context.ts';
 import { nodeId } from './node-id.ts';
-import { each, hostPart, ipAddress, readWith, wholeNumber } from './values.ts';
+import { hostPart, ipAddress } from './values.ts';
 
 export interface ServiceFlags extends LogFlags {
   hostname?: string;

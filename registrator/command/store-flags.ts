@@ -9,6 +9,8 @@ import type { Credentials } from '../../client/login.ts';
 import { agentName } from '../../client/own-name.ts';
 import type { TlsOptions } from '../../client/tls.ts';
 import { RosterError } from '../../core/errors.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { readWith } from '../../lib/cli/values.ts';
 import {
   type ConnectionSettings,
   chooseLogin,
@@ -20,8 +22,6 @@ import {
 } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { UsageError } from './context.ts';
-import { readWith } from './values.ts';
 
 export type StoreFlags = ConnectionSettings;
 

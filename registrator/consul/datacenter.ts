@@ -1,7 +1,6 @@
 /** The name of the only datacenter, which routes read from their context. */
 import type { Context, MiddlewareHandler } from 'hono';
-
-export const DEFAULT_DATACENTER = 'dc1';
+import { DEFAULT_DATACENTER } from '../catalog/node.ts';
 
 export function provideDatacenter(name: string): MiddlewareHandler {
   return (context, next) => {

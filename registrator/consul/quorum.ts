@@ -4,7 +4,7 @@ import { keyBytes } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { RunningAgent } from '../agent.ts';
-import type { Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
 
 const LEADER_TIMEOUT_MS = 4_000;
 

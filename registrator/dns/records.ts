@@ -7,6 +7,7 @@ import { type Answer, encode } from 'dns-packet';
 import { crc32 } from '../../core/util/crc32.ts';
 import { consulStatusOf } from '../../model/services/consul-view.ts';
 import { type Instance, readWeightAttribute } from '../../model/services/instance.ts';
+import { PRIORITY_DEFAULT, priorityOf, uint16 } from '../catalog/priority.ts';
 import { addressHex } from './address-hex.ts';
 
 /** How long resolvers may cache an answer, also a negative one. */
@@ -18,7 +19,6 @@ const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES]);
 const TEXT_BYTES_MAX = 255;
 /** Limit on all texts of a TXT record, in bytes: half of the largest DNS message. */
 const TXT_BYTES_MAX = 32 * 1024;
-const PRIORITY_DEFAULT = 1;
 
 /** The type of a record and its content. */
 export type RecordData = {
@@ -120,11 +120,6 @@ function weightOf(instance: Instance): number {
   return consul && passing > 0 && consulStatusOf(instance) === 'warning' ? consul.warningWeight : passing;
 }
 
-/** Returns the attribute `priority`. Clients use the services with the lowest one, while these can be reached. */
-export function priorityOf({ attrs }: Pick<Instance, 'attrs'>): number {
-  return uint16(attrs.priority, PRIORITY_DEFAULT);
-}
-
 /** The id, tags and attributes as `name=value`, as in DNS-based service discovery (RFC 6763). */
 function texts({ id, tags, attrs }: Instance): string[] {
   const pairs = [
@@ -143,9 +138,4 @@ function texts({ id, tags, attrs }: Instance): string[] {
   }
   // A TXT record has at least one text (RFC 1035, 3.3.14).
   return fitting.length === 0 ? [''] : fitting;
-}
-
-function uint16(value: number | string | undefined, otherwise: number): number {
-  const number = Number(value ?? otherwise);
-  return Number.isInteger(number) && number >= 0 ? Math.min(number, 65_535) : otherwise;
 }

@@ -15,7 +15,8 @@ import {
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { CheckContext } from '../health/definition.ts';
-import type { Sink, Source } from '../source.ts';
+import type { Sink } from '../sink.ts';
+import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
 import { Mistakes } from './mistakes.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';

@@ -14,7 +14,9 @@ import { type AgentOptions, type AgentStore, ownAddress, startAgent } from '../a
 import { type CheckDefinition, makeCheck } from '../health/definition.ts';
 import { OverrideWatch } from '../operate/overrides.ts';
 import type { Service, ServiceChange } from '../service.ts';
-import type { Sink, Source, SourceContext } from '../source.ts';
+import type { Sink } from '../sink.ts';
+import type { Source } from '../source.ts';
+import type { SourceContext } from '../source-context.ts';
 import { findListening, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from './health.ts';
 import { type Registration, Supervisor } from './supervisor.ts';
 import type { Updater } from './updater.ts';

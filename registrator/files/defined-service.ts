@@ -1,6 +1,6 @@
 import { formatDefaultId } from '../../model/services/instance.ts';
 import type { Service } from '../service.ts';
-import type { SourceContext } from '../source.ts';
+import type { SourceContext } from '../source-context.ts';
 import { DefinitionError, type ServiceDefinition } from './definition.ts';
 
 /**

@@ -3,8 +3,7 @@ import { readFile, readlink, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { decodeText } from '../../core/util/decode-text.ts';
 import type { FormContext } from '../api/registration.ts';
-import { fullName } from '../desired.ts';
-import type { Service } from '../service.ts';
+import { fullName, type Service } from '../service.ts';
 import { serviceOf } from './defined-service.ts';
 import { DefinitionError, type ServiceDefinition } from './definition.ts';
 

@@ -13,10 +13,10 @@ import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { FileDefinitions } from '../consul/agent/file-definitions.ts';
 import { type ConsulFile, type FileProblem, readConsulFile } from '../consul/definition/config-file.ts';
-import { fullName } from '../desired.ts';
 import { type CheckContext, makeCheck } from '../health/definition.ts';
-import type { Service } from '../service.ts';
-import type { Sink, Source } from '../source.ts';
+import { fullName, type Service } from '../service.ts';
+import type { Sink } from '../sink.ts';
+import type { Source } from '../source.ts';
 import { DefinitionError } from './definition.ts';
 import { type Dialect, defaultDialect } from './dialect.ts';
 import {

@@ -3,7 +3,7 @@ import { RosterError } from '../../core/errors.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable, mergeRecords } from '../../model/services/catalog.ts';
 import { type InstanceRecord, readInstance } from '../../model/services/layout.ts';
-import type { Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
 import type { Registry } from '../write/registry.ts';
 import type { FindUsable } from './flap-damper.ts';
 

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { Logger } from '../../lib/host/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { Service } from '../service.ts';
-import type { Sink } from '../source.ts';
+import type { Sink } from '../sink.ts';
 import type { Check, CheckState, Health } from './check.ts';
 import { RunningCheck } from './running-check.ts';
 

@@ -7,14 +7,10 @@ import type { AccessOptions } from './api/kubeconfig.ts';
 import { type Evidence, explainService } from './explain.ts';
 import type { InstanceOptions } from './instances.ts';
 import { Replica, type ReplicaParts } from './replica/replica.ts';
+import type { KubernetesStatus } from './replica/status.ts';
 import { KubernetesSource } from './source.ts';
 
 export type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaParts, 'ttlSeconds' | 'callTimeoutMs'>;
-
-export interface KubernetesStatus {
-  readonly freshness: Freshness;
-  readonly isLeader: boolean;
-}
 
 export class KubernetesCluster implements KubernetesStatus {
   readonly source: KubernetesSource;

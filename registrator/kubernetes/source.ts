@@ -5,9 +5,9 @@ import type { Freshness } from '../../client/mirror/freshness.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { SetIndex } from '../catalog/set-index.ts';
-import { fullName } from '../desired.ts';
-import type { Service } from '../service.ts';
-import type { Sink, Source } from '../source.ts';
+import { fullName, type Service } from '../service.ts';
+import type { Sink } from '../sink.ts';
+import type { Source } from '../source.ts';
 import type { KubernetesApi } from './api/client.ts';
 import { RETRY_MS, Reflector, type ReflectorEvents } from './api/reflector.ts';
 import {

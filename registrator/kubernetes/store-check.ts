@@ -4,7 +4,7 @@ import type { Client } from '../../client/client.ts';
 import { ignoreDenial } from '../../client/denial.ts';
 import type { Service } from '../service.ts';
 import { EtcdRegistry } from '../write/etcd-registry.ts';
-import type { Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
 import { withoutImplicit, withPermittedLayouts } from '../write/permitted-layouts.ts';
 import { explainDenial, listKeys } from '../write/permitted-services.ts';
 import { batches } from '../write/plan.ts';

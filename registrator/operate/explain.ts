@@ -2,7 +2,7 @@
 import { formatEndpoint, type ServiceState } from '../../model/services/instance.ts';
 import type { ContainerAccount, PortAccount } from '../docker/services.ts';
 import type { Service } from '../service.ts';
-import type { Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
 import { LayoutError } from '../write/template-layout.ts';
 import { type LiveStates, liveText } from './live.ts';
 

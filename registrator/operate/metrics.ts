@@ -2,7 +2,7 @@
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { RunningAgent } from '../agent.ts';
 import type { QueryCounts } from '../dns/query-counts.ts';
-import type { KubernetesStatus } from '../kubernetes/cluster.ts';
+import type { KubernetesStatus } from '../kubernetes/replica/status.ts';
 import type { Usage } from '../xds/usage.ts';
 
 /** What the servers count that are open. */

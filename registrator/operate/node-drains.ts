@@ -1,8 +1,8 @@
 /** Ends a node drain for an instance that has moved to another node under the same ID, such as a StatefulSet pod. */
 import { once } from 'node:events';
 import { isDenial } from '../../client/denial.ts';
+import { textOf } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
-import { textOf } from '../../client/text/entry.ts';
 import { del, get, pairAt, put, unchanged } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { RequestOp } from '../../core/wire/messages.ts';

@@ -6,12 +6,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../client/api.ts';
 import { DENIED_RETRY_MS, ignoreDenial, isDenial } from '../../client/denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
+import { type KeyRange, keyBytes, prefixRange, textOf } from '../../client/key.ts';
 import type { KeyCalls } from '../../client/key-calls.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type RangeList, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
-import { textOf } from '../../client/text/entry.ts';
 import { get } from '../../client/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';

@@ -2,7 +2,7 @@
 
 import type { Logger } from '../../lib/host/log.ts';
 import type { Entry } from '../write/entries.ts';
-import type { Layout } from '../write/layouts.ts';
+import type { Layout } from '../write/layout.ts';
 import { type LeaseFacts, planWrites } from '../write/plan.ts';
 import { PreviousRun, type SweepOptions } from '../write/previous-run.ts';
 import { isRecordKey } from '../write/records.ts';

@@ -1,7 +1,7 @@
 /** Combines the keys of all services in all layouts. */
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 import { LayoutError } from './template-layout.ts';
 
 export interface Entry {

@@ -3,7 +3,7 @@ import type { CallOptions } from '../../client/api.ts';
 import type { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Entry } from './entries.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 import type { Leases } from './leases.ts';
 import type { Markers } from './markers.ts';
 import { PermittedLayouts, withoutImplicit } from './permitted-layouts.ts';

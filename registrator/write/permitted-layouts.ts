@@ -2,7 +2,7 @@
 import type { CallOptions } from '../../client/api.ts';
 import { isDenial } from '../../client/denial.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 import { isWritable, type Registry } from './registry.ts';
 
 export class PermittedLayouts {

@@ -3,7 +3,7 @@ import type { CallOptions } from '../../client/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service.ts';
 import { type Entry, entriesOf } from './entries.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 import { isWritable, type Registry } from './registry.ts';
 
 type Entries = ReadonlyMap<string, Entry>;

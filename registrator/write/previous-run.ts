@@ -11,7 +11,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { readInstance } from '../../model/services/layout.ts';
 import { isIdOfHost } from '../service.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
 import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registry.ts';
 

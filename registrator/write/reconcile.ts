@@ -15,7 +15,7 @@ import type { ServiceChange } from '../service.ts';
 import { Announcer } from './announcer.ts';
 import type { Entry } from './entries.ts';
 import { KeyWatches } from './key-watches.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
 import { PassScheduler, type PassTiming } from './pass-scheduler.ts';

@@ -4,7 +4,7 @@ import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import type { Service } from '../service.ts';
-import type { Layout } from './layouts.ts';
+import type { Layout } from './layout.ts';
 
 const EXAMPLE = '"template:/hosts/{{.name}}/{{.id}}={{.ip}}"';
 

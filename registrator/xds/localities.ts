@@ -1,7 +1,7 @@
 /** Arranges the instances of a service as gRPC's load balancing wants them: by priority, zone and weight. */
 import { isIPv6, SocketAddress } from 'node:net';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
-import { priorityOf } from '../dns/records.ts';
+import { priorityOf } from '../catalog/priority.ts';
 import type { LocalityLbEndpoints } from './messages.ts';
 
 /** Limit on the sum of the weights of one priority. Clients refuse larger ones. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
 import { Template, TemplateError } from '../../confd/templates/handlebars.ts';
-import type { RenderMoment } from '../../confd/templates/template-engine.ts';
+import type { RenderMoment } from '../../confd/templates/render-inputs.ts';
 import { SEQ_MAX } from '../../confd/templates/text-helpers.ts';
 
 const keys: Readonly<Record<string, string>> = {

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../client/client.ts';
+import { textOf } from '../../client/key.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
-import { textOf } from '../../client/text/entry.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { buildFleet } from '../../model/fleet/fleet.ts';
 import {

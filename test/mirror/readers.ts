@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { connect, type Freshness } from '../../client/index.ts';
-import { isReport } from '../../model/prefixes.ts';
+import { isReport } from '../../model/records/system-keys.ts';
 import { backupFiles } from '../../server/storage/snapshot/backup-folder.ts';
 import { archivedChanges } from '../../server/storage/snapshot/change-archive.ts';
 import { Actor } from '../e2e/road/stage.ts';

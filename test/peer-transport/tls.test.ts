@@ -1,7 +1,8 @@
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { fetchMembers } from '../../server/member/peer/peer-client.ts';
-import { Tls, type TlsPolicy } from '../../server/transport/tls/tls.ts';
+import type { TlsPolicy } from '../../server/transport/tls/policy.ts';
+import { Tls } from '../../server/transport/tls/tls.ts';
 import { pem } from './certificates.ts';
 import { append, chunk, closeAll, connected, heartbeat, startMember, until } from './rig.ts';
 

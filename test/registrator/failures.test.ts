@@ -12,9 +12,11 @@ import {
 } from '../../model/services/failure.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
 import { CHECK_DEFAULTS, type Check } from '../../registrator/health/check.ts';
-import { Reports, safeText } from '../../registrator/reports.ts';
+import { Reports } from '../../registrator/reports.ts';
+import { safeText } from '../../registrator/safe-text.ts';
 import type { Service } from '../../registrator/service.ts';
-import type { Sink, Source } from '../../registrator/source.ts';
+import type { Sink } from '../../registrator/sink.ts';
+import type { Source } from '../../registrator/source.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../registrator/write/layouts.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startEtcd } from '../support/etcd.ts';

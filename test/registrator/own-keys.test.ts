@@ -17,7 +17,7 @@ import { apiSources } from '../../registrator/consul/agent/sources.ts';
 import { endpoints } from '../../registrator/operate/http.ts';
 import { OVERRIDE_RANGES_MAX, OverrideWatch } from '../../registrator/operate/overrides.ts';
 import type { Service } from '../../registrator/service.ts';
-import type { Sink } from '../../registrator/source.ts';
+import type { Sink } from '../../registrator/sink.ts';
 import { HANDOVER_FILE } from '../../registrator/state/lease-handover.ts';
 import { defaultLayouts } from '../../registrator/write/layouts.ts';
 import { batches } from '../../registrator/write/plan.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { UsageError } from '../../registrator/command/context.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { parseRegistryUri, withOwnFlags } from '../../registrator/command/registry-uri.ts';
 
 describe('command lines of registrator', () => {

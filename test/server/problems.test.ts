@@ -3,7 +3,8 @@ import { defaults } from '../../core/wire/binary.ts';
 import { Member } from '../../core/wire/messages.ts';
 import { type CertificateLife, certificateLives, lifeProblem } from '../../server/member/problems/certificates.ts';
 import { keepLogging, type ProblemSources, problemsOf } from '../../server/member/problems/sources.ts';
-import { Tls, type TlsPolicy } from '../../server/transport/tls/tls.ts';
+import type { TlsPolicy } from '../../server/transport/tls/policy.ts';
+import { Tls } from '../../server/transport/tls/tls.ts';
 import { Authority, hasOpenssl } from '../tls/authority.ts';
 import { recordingLog } from '../tls/server.ts';
 

@@ -7,7 +7,8 @@ import { encode } from '../../core/wire/binary.ts';
 import { KeyValue } from '../../core/wire/messages.ts';
 import type { Entry, HardState } from '../../core/wire/stored.ts';
 import type { Bootstrap } from '../../server/member/start/bootstrap.ts';
-import { openStorage, type Storage } from '../../server/member/start/open-storage.ts';
+import { openStorage } from '../../server/member/start/open-storage.ts';
+import type { Storage } from '../../server/member/start/storage.ts';
 import { Harness } from '../apply/harness.ts';
 
 /** Installs a snapshot in the server's storage, restarts it and checks the result. */

@@ -3,7 +3,8 @@ import pino from 'pino';
 import type { StateMachine } from '../../core/apply/state-machine.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { KvHashResult } from '../../core/mvcc/kv-hash.ts';
-import { openStorage, type Storage } from '../../server/member/start/open-storage.ts';
+import { openStorage } from '../../server/member/start/open-storage.ts';
+import type { Storage } from '../../server/member/start/storage.ts';
 import { type Restored, type RestoreOptions, restoreSnapshot } from '../../server/storage/snapshot/restore.ts';
 
 const PEER_URL = 'http://127.0.0.1:2390';

@@ -9,7 +9,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import { AUTHOR_HEADER } from '../../core/wire/history.ts';
 import * as m from '../../core/wire/messages.ts';
 import { clusterId, memberId } from '../../server/config/identity.ts';
-import type { Storage } from '../../server/member/start/open-storage.ts';
+import type { Storage } from '../../server/member/start/storage.ts';
 import { runSnapshotCommand } from '../../server/programs/snapshot/snapshot.ts';
 import { type RestoreOptions, restoreSnapshot } from '../../server/storage/snapshot/restore.ts';
 import { BLOB_BYTES } from '../../server/storage/snapshot/sender.ts';

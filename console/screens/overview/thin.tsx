@@ -5,8 +5,8 @@ import { address } from '../../route.ts';
 import { count } from '../../text/text.ts';
 import type { Band } from './layout.ts';
 import { pointed } from './pointed.ts';
-import { InstanceTicks, linkTo } from './wires.tsx';
 import './thin.css';
+import { InstanceTicks, linkTo } from './service-parts.tsx';
 
 /** Names around the pointer. */
 const NEAR = 3;

@@ -2,15 +2,12 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../fleet/problems.ts';
-import { countTicks, type Service } from '../../fleet/services.ts';
-import { Ticks } from '../../parts/ticks.tsx';
+import type { Service } from '../../fleet/services.ts';
 import { address } from '../../route.ts';
-import { fromText } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import { type Band, isBand, type Layout, type ServiceRow } from './layout.ts';
 import { pointing } from './pointed.ts';
-
-export const linkTo = ({ name }: Service) => address('services', fromText(name));
+import { InstanceTicks, linkTo } from './service-parts.tsx';
 
 export function Wires({ layout: { services, moreBroken } }: { layout: Layout }): JSX.Element {
   return (
@@ -56,10 +53,6 @@ function ThinLater({ band }: { band: Band }): JSX.Element {
   ) : (
     <loaded.Thin band={band} />
   );
-}
-
-export function InstanceTicks({ service }: { service: Service }): JSX.Element | null {
-  return service.total === 0 ? <span /> : <Ticks {...countTicks(service)} />;
 }
 
 function reasonOf({ instances, total }: Service, { why, title }: Problem): string {

@@ -18,7 +18,7 @@ import {
 import { formatKeys } from '../../releases/format.ts';
 import { address, route } from '../../route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
-import { mayWrite, listReadable, writable } from '../../store/permissions.ts';
+import { listReadable, mayWrite, writable } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
 import { Ask, type Question } from './ask.tsx';
 import { FirstRelease } from './first-release.tsx';

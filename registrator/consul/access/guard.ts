@@ -5,9 +5,8 @@
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent.ts';
 import { readJson } from '../../api/body.ts';
-import { fullName } from '../../desired.ts';
-import type { Service } from '../../service.ts';
-import type { Layout } from '../../write/layouts.ts';
+import { fullName, type Service } from '../../service.ts';
+import type { Layout } from '../../write/layout.ts';
 import { LocalServices } from '../agent/local-services.ts';
 import type { ApiSources } from '../agent/sources.ts';
 import { readConsulCheck } from '../definition/schema.ts';

@@ -1,7 +1,7 @@
 /** The permissions that stand for a service: those on the keys that the agent writes for it. */
 import type { Service } from '../../service.ts';
 import { entriesOf } from '../../write/entries.ts';
-import type { Layout } from '../../write/layouts.ts';
+import type { Layout } from '../../write/layout.ts';
 import { withoutImplicit } from '../../write/permitted-layouts.ts';
 import { type Access, keyAccess, prefixAccess } from './caller.ts';
 

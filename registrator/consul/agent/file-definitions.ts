@@ -4,7 +4,7 @@
  */
 import { Refusal } from '../../api/refusal.ts';
 import type { Registered, Registrations } from '../../api/registrations.ts';
-import { fullName } from '../../desired.ts';
+import { fullName } from '../../service.ts';
 import { type ConsulFile, type FileProblem, type MergedFiles, mergeFiles } from '../definition/config-file.ts';
 import { type Defined, FILE_FORM, fromRequest, toRequest } from '../definition/form.ts';
 import { withChecks } from '../definition/schema.ts';

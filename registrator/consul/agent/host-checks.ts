@@ -7,7 +7,9 @@ import type { TrackedCheck } from '../../api/tracked-check.ts';
 import { Heartbeats } from '../../health/heartbeats.ts';
 import { MAINTENANCE } from '../../health/host-state.ts';
 import { HealthMonitor } from '../../health/monitor.ts';
-import type { Sink, Source, SourceContext } from '../../source.ts';
+import type { Sink } from '../../sink.ts';
+import type { Source } from '../../source.ts';
+import type { SourceContext } from '../../source-context.ts';
 import { consulFileForm, consulForm, FILE_FORM, toRequest } from '../definition/form.ts';
 import type { ConsulCheck } from '../definition/schema.ts';
 

@@ -3,7 +3,7 @@ import type { RunningAgent } from '../../agent.ts';
 import { Refusal } from '../../api/refusal.ts';
 import type { Registrations } from '../../api/registrations.ts';
 import { refuseTaken } from '../../api/routes.ts';
-import { fullName } from '../../desired.ts';
+import { fullName } from '../../service.ts';
 import { type Defined, toRequest } from '../definition/form.ts';
 import type { HostChecks } from './host-checks.ts';
 import type { ApiSources } from './sources.ts';

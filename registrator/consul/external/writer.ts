@@ -14,7 +14,7 @@ import type { Catalog } from '../../catalog/catalog.ts';
 import { nodeNameOf } from '../../catalog/node.ts';
 import type { NodeDirectory } from '../../catalog/nodes.ts';
 import type { Service } from '../../service.ts';
-import type { Layout } from '../../write/layouts.ts';
+import type { Layout } from '../../write/layout.ts';
 import { withPermittedLayouts } from '../../write/permitted-layouts.ts';
 import type { Caller } from '../access/caller.ts';
 import type { Callers } from '../access/callers.ts';

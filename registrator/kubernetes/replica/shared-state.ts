@@ -2,8 +2,7 @@
 import type { CallOptions } from '../../../client/api.ts';
 import type { Client } from '../../../client/client.ts';
 import { ignoreDenial } from '../../../client/denial.ts';
-import { prefixRange, valueBytes } from '../../../client/key.ts';
-import { textOf } from '../../../client/text/entry.ts';
+import { prefixRange, textOf, valueBytes } from '../../../client/key.ts';
 import { get, hasValue, pairAt, put } from '../../../client/txn.ts';
 import {
   formatClusterNameKey,

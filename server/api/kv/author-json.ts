@@ -5,11 +5,8 @@ import { EventType } from '../../../core/wire/messages.ts';
 import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { badRequest, HttpError } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
-import { type ListRequest, prefixRange } from './list.ts';
+import { type AuthorField, type ListRequest, prefixRange } from './list.ts';
 import { keyField } from './pair-json.ts';
-
-/** Returns the field `author` for the change at a revision, or no field if authors are not wanted. */
-export type AuthorField = (revision: number) => { author?: object | null };
 
 export const NO_AUTHORS: AuthorField = () => ({});
 

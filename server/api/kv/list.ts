@@ -11,7 +11,6 @@ import type { MessageType } from '../../../core/wire/schema.ts';
 import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { isPieced, type PiecedReply } from '../../../lib/grpc/call/pieced-reply.ts';
 import type { StreamMethod } from '../../../lib/grpc/call/service.ts';
-import type { AuthorField } from './author-json.ts';
 import { type ChildMessage, type ChildrenCallRequest, type ChildrenPiece, childrenRequest } from './children-call.ts';
 import { cursorOf, placeOf } from './cursor.ts';
 import { badRequest } from './errors.ts';
@@ -200,3 +199,6 @@ function sendPieces<Res extends object>(type: MessageType<Res>, reply: PiecedRep
     fail: (error) => answer.end(error),
   });
 }
+
+/** Returns the field `author` for the change at a revision, or no field if authors are not wanted. */
+export type AuthorField = (revision: number) => { author?: object | null };

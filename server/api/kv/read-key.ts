@@ -5,10 +5,10 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
-import type { AuthorField } from './author-json.ts';
 import { type Conditions, etag, matches } from './conditions.ts';
 import { HttpError } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
+import type { AuthorField } from './list.ts';
 import { leaseText, pairJson } from './pair-json.ts';
 import type { Parameters } from './parameters.ts';
 

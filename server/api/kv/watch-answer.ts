@@ -9,9 +9,9 @@ import type * as m from '../../../core/wire/messages.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../../lib/grpc/call/service.ts';
 import { PerDelivery } from '../http/per-delivery.ts';
 import { TextBody, UNBUFFERED } from '../http/text-body.ts';
-import type { AuthorField } from './author-json.ts';
 import { errorAnswer, refusalOf } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
+import type { AuthorField } from './list.ts';
 import { type Format, revisionMessages, type WatchMessage } from './watch-lines.ts';
 
 export interface WatchTimes {

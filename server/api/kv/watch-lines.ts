@@ -3,7 +3,7 @@
  * so a client that continues after the last revision it saw misses nothing and sees nothing twice.
  */
 import { type Event, EventType } from '../../../core/wire/messages.ts';
-import type { AuthorField } from './author-json.ts';
+import type { AuthorField } from './list.ts';
 import { keyField, pairJson } from './pair-json.ts';
 
 /** `seen`: everything up to this revision has been sent, if that is known. */

@@ -8,7 +8,8 @@ import { MemoryBackend } from '../../storage/memory/memory-backend.ts';
 import { MemoryLog } from '../../storage/memory/memory-log.ts';
 import { MemoryPlace, MemoryStaging } from '../../storage/memory/memory-staging.ts';
 import { writeBootstrap } from './founding.ts';
-import type { Storage, StorageOptions } from './open-storage.ts';
+import type { StorageOptions } from './open-storage.ts';
+import type { Storage } from './storage.ts';
 
 /** The log alternates between two files of this size. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;

@@ -29,28 +29,12 @@ import type { Bootstrap } from './bootstrap.ts';
 import { forceNewCluster, forgetForced } from './force-new-cluster.ts';
 import { forgetUnfinishedStart, writeBootstrap } from './founding.ts';
 import { refuseUnusable } from './rejoin.ts';
+import type { Storage } from './storage.ts';
 
 /** Start-up work yields after this time, for signals and timers. */
 const SLICE_MS = 10;
 /** Interval of progress messages. */
 const PROGRESS_INTERVAL_MS = 2000;
-
-export interface Storage {
-  machine: StateMachine;
-  wal: Wal;
-  recovered: RecoveredLog;
-  /** The identity of this member, from the log if there is one. */
-  identity: Identity;
-  /** Whether the directory was empty. */
-  isNew: boolean;
-  /** Whether --initial-auto-compaction-retention applies to this data. */
-  hasInitialRetention: boolean;
-  space: Pick<DiskSpace, 'availableBytes' | 'fits' | 'isFull' | 'look'>;
-  /** Called before the node is stopped, so that a full disk cannot delay it. */
-  stopWaitingForRoom(): void;
-  /** Called after the node has stopped: closes the backend and releases the lock. */
-  close(): Promise<void>;
-}
 
 export interface StorageOptions {
   dataDir: string;

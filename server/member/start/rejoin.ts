@@ -10,7 +10,7 @@ import type { Contradiction } from '../../../core/raft/contradiction.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import type { Storage } from './open-storage.ts';
+import type { Storage } from './storage.ts';
 
 const MARKER = 'unusable';
 

@@ -3,7 +3,7 @@ import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { remoteWarning } from '../../storage/disk/file-system.ts';
-import type { Storage } from './open-storage.ts';
+import type { Storage } from './storage.ts';
 
 const WILDCARD = /^https?:\/\/(?:0\.0\.0\.0|\[::\])(?::|$)/;
 const LOOPBACK = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?::|$)/;

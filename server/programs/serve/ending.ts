@@ -8,8 +8,8 @@ import type { Contradiction } from '../../../core/raft/contradiction.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import type { Storage } from '../../member/start/open-storage.ts';
 import { contradictionError, foreignError } from '../../member/start/rejoin.ts';
+import type { Storage } from '../../member/start/storage.ts';
 
 export type EndReason = RosterError | 'removed';
 

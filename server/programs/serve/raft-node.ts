@@ -6,7 +6,7 @@ import { NODE_LIMITS, nodeConfig, type World } from '../../../core/node/world.ts
 import { Prng } from '../../../core/util/prng.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
-import type { Storage } from '../../member/start/open-storage.ts';
+import type { Storage } from '../../member/start/storage.ts';
 import { IdleTurns } from '../../member/upkeep/idle.ts';
 
 export interface RaftNodeParts

@@ -10,7 +10,7 @@ import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { Traffic } from '../../console/traffic.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
-import type { Storage } from '../../member/start/open-storage.ts';
+import type { Storage } from '../../member/start/storage.ts';
 import type { Quota } from '../../member/upkeep/quota.ts';
 
 export interface RpcParts {

@@ -25,7 +25,6 @@ import { certificateLives, type TlsSide } from '../../member/problems/certificat
 import type { Problem } from '../../member/problems/problem.ts';
 import { keepLogging, problemsOf } from '../../member/problems/sources.ts';
 import { hastenElection } from '../../member/start/election-advance.ts';
-import type { Storage } from '../../member/start/open-storage.ts';
 import { promoteSelf } from '../../member/start/promotion.ts';
 import { publish } from '../../member/start/publication.ts';
 import { whenReady } from '../../member/start/readiness.ts';
@@ -38,6 +37,7 @@ import {
   warnOfOtherPeerUrls,
   wildcardWarnings,
 } from '../../member/start/start-warnings.ts';
+import type { Storage } from '../../member/start/storage.ts';
 import { keepClusterVersion } from '../../member/upkeep/cluster-version.ts';
 import { type CorruptionWorld, checkBeforeStart, hashOf, keepComparing } from '../../member/upkeep/corruption-check.ts';
 import { TurnScheduler } from '../../member/upkeep/turn-scheduler.ts';

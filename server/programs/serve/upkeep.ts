@@ -3,7 +3,7 @@ import type { Node } from '../../../core/node/node.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import type { Storage } from '../../member/start/open-storage.ts';
+import type { Storage } from '../../member/start/storage.ts';
 import { AutoCompaction } from '../../member/upkeep/auto-compaction.ts';
 import { Quota } from '../../member/upkeep/quota.ts';
 

@@ -6,8 +6,8 @@
 import fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import { durabilityWarning, requireSupportedPlatform } from '../../../lib/host/platform.ts';
 import { shellWord } from '../../../core/util/shell-words.ts';
+import { durabilityWarning, requireSupportedPlatform } from '../../../lib/host/platform.ts';
 import { DbFolder } from './db-folder.ts';
 import { diskError, systemCode } from './disk-error.ts';
 import { remoteWarning } from './file-system.ts';

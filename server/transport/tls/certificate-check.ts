@@ -5,13 +5,16 @@
 import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, type DetailedPeerCertificate, type PeerCertificate, type TLSSocket } from 'node:tls';
 import { allowsPurpose } from '../../../lib/host/trust-anchors.ts';
-import type { Tls } from './tls.ts';
+import type { TlsSettings } from './policy.ts';
 
 /** Certificates of a chain that are checked for revocation; real chains are shorter. */
 const CHAIN_LENGTH_MAX = 16;
 
 /** Undefined if none is required. Node parses each certificate of a chain again, and only revocation needs them. */
-export function readClientCertificate(socket: TLSSocket, { policy, credentials }: Tls): PeerCertificate | undefined {
+export function readClientCertificate(
+  socket: TLSSocket,
+  { policy, credentials }: TlsSettings,
+): PeerCertificate | undefined {
   return policy.demandCertificate ? socket.getPeerCertificate(credentials.revoked !== undefined) : undefined;
 }
 
@@ -19,7 +22,7 @@ export function readClientCertificate(socket: TLSSocket, { policy, credentials }
 export function clientRejection(
   socket: TLSSocket,
   certificate: PeerCertificate | undefined,
-  tls: Tls,
+  tls: TlsSettings,
 ): string | undefined {
   if (!tls.policy.demandCertificate) return undefined;
   // Without a client certificate, Node returns an empty object.
@@ -30,14 +33,14 @@ export function clientRejection(
 }
 
 /** Whether the CA file lists the client's own certificate, which a Node.js server accepts only if it is self-signed. */
-function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: Tls): boolean {
+function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: TlsSettings): boolean {
   const certificate = new X509Certificate(raw);
   const isCurrent = Date.parse(certificate.validFrom) <= Date.now() && Date.now() <= Date.parse(certificate.validTo);
   return ca.includes(certificate.toString()) && isCurrent && allowsPurpose(certificate, 'client');
 }
 
 /** The reason why the certificate does not belong to the dialed server; undefined if it does. */
-export function serverRejection(host: string, certificate: PeerCertificate, tls: Tls): Error | undefined {
+export function serverRejection(host: string, certificate: PeerCertificate, tls: TlsSettings): Error | undefined {
   const wrong = checkServerIdentity(host, certificate);
   if (wrong !== undefined) return wrong;
   const reason = revokedReason(certificate as DetailedPeerCertificate, tls) ?? nameReason(certificate, tls);
@@ -66,7 +69,7 @@ function chainReason(code: string, certificate: PeerCertificate): string {
   }
 }
 
-function revokedReason(certificate: DetailedPeerCertificate, tls: Tls): string | undefined {
+function revokedReason(certificate: DetailedPeerCertificate, tls: TlsSettings): string | undefined {
   const { revoked } = tls.credentials;
   if (revoked === undefined) return undefined;
   let current: DetailedPeerCertificate | undefined = certificate;
@@ -83,7 +86,7 @@ function revokedReason(certificate: DetailedPeerCertificate, tls: Tls): string |
  * Checks etcd's --peer-cert-allowed-* and --client-cert-allowed-hostname. They apply in both directions: a dialed
  * member needs an allowed name too.
  */
-function nameReason(certificate: PeerCertificate, { policy }: Tls): string | undefined {
+function nameReason(certificate: PeerCertificate, { policy }: TlsSettings): string | undefined {
   const { allowedCn, allowedHostname } = policy;
   if (allowedCn.length === 0 && allowedHostname.length === 0) return undefined;
   const { CN } = (certificate.subject ?? {}) as { CN?: string | string[] };

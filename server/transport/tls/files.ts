@@ -6,7 +6,8 @@ import { X509Certificate } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import type { Logger } from '../../config/log.ts';
 import { type Credentials, readCredentials, type TlsPaths } from './credentials.ts';
-import { Tls, type TlsPolicy } from './tls.ts';
+import type { TlsPolicy } from './policy.ts';
+import { Tls } from './tls.ts';
 
 /** Interval between checks. A change takes effect after two to three of them. */
 export const CHECK_INTERVAL_MS = 500;

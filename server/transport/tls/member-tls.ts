@@ -10,8 +10,9 @@ import { isSecureUrl, requestTo } from '../../config/socket-address.ts';
 import type { TlsFlags } from '../../config/tls-flags.ts';
 import type { TlsPaths } from './credentials.ts';
 import { openTlsFiles, type TlsFiles } from './files.ts';
+import type { TlsPolicy } from './policy.ts';
 import { selfSignedFiles } from './self-signed.ts';
-import type { Tls, TlsPolicy } from './tls.ts';
+import type { Tls } from './tls.ts';
 
 export type MemberTlsFlags = TlsFlags & {
   readonly 'data-dir': string;

@@ -3,42 +3,11 @@
  * which files.ts replaces when the files change. Provides the options for listening and dialing.
  */
 import { constants } from 'node:crypto';
-import type { ConnectionOptions, PeerCertificate, SecureVersion, TlsOptions } from 'node:tls';
+import type { ConnectionOptions, PeerCertificate, TlsOptions } from 'node:tls';
 import { trustOptions } from '../../../lib/host/trust-anchors.ts';
 import { serverRejection } from './certificate-check.ts';
 import type { Credentials } from './credentials.ts';
-
-export interface TlsPolicy {
-  /** Clients must present a certificate that a trusted authority has signed. */
-  readonly demandCertificate: boolean;
-  /** The common name of the client's certificate is the user name. */
-  readonly nameIsUser: boolean;
-  /**
-   * If not empty, the other side's certificate must have one of these common names, or be valid for one of these hosts.
-   */
-  readonly allowedCn: readonly string[];
-  readonly allowedHostname: readonly string[];
-  /** If the client's certificate names hosts, the client must connect from one of them. */
-  readonly checkAddress: boolean;
-  /** Certificates are self-signed on both sides, so a dialed server cannot be verified. */
-  readonly selfSigned: boolean;
-  readonly minVersion: SecureVersion;
-  readonly maxVersion: SecureVersion;
-  /** OpenSSL's names; undefined: its default. */
-  readonly ciphers: string | undefined;
-}
-
-export const DEFAULT_POLICY: TlsPolicy = Object.freeze({
-  demandCertificate: false,
-  nameIsUser: false,
-  allowedCn: [],
-  allowedHostname: [],
-  checkAddress: false,
-  selfSigned: false,
-  minVersion: 'TLSv1.2',
-  maxVersion: 'TLSv1.3',
-  ciphers: undefined,
-});
+import { DEFAULT_POLICY, type TlsPolicy } from './policy.ts';
 
 export class Tls {
   readonly policy: TlsPolicy;

@@ -6,7 +6,7 @@ import { consulForm } from '../../../registrator/consul/definition/form.ts';
 import { anyAddress } from '../../../registrator/health/forbidden.ts';
 import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
 import type { Service } from '../../../registrator/service.ts';
-import type { SourceContext } from '../../../registrator/source.ts';
+import type { SourceContext } from '../../../registrator/source-context.ts';
 
 const context: SourceContext = {
   hostname: 'h1',

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../client/api.ts';
 import type { KeyCalls } from '../../../client/key-calls.ts';
-import { LagError } from '../../../client/mirror/freshness.ts';
+import { LagError } from '../../../client/watch/lag-error.ts';
 import { HEARTBEAT_INTERVAL_MS } from '../../../client/watch/watch.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';

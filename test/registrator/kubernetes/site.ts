@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { expect } from 'vitest';
 import { ControlPlane } from '../../../bench/kubernetes/control-plane.ts';
 import { Client } from '../../../client/client.ts';
-import { textOf } from '../../../client/text/entry.ts';
+import { textOf } from '../../../client/key.ts';
 import type { Instance } from '../../../model/services/instance.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import type { Actor } from '../../e2e/road/stage.ts';

@@ -1,0 +1,10 @@
+import { InvalidArgumentError } from 'commander';
+import { nameFault, trimmed } from '../../registrator/metadata/text.ts';
+
+/** Parses a name or id of a service, by the rules for containers and files. */
+export function keyPart(text: string): string {
+  const part = trimmed(text);
+  const fault = nameFault(part);
+  if (fault === undefined) return part;
+  throw new InvalidArgumentError(`The value is not allowed because ${fault}.`);
+}

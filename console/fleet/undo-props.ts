@@ -1,0 +1,6 @@
+import type { Change } from './changes.ts';
+
+export interface UndoProps {
+  readonly change: Change;
+  readonly onClose: () => void;
+}

@@ -1,0 +1,13 @@
+/** The values of --write-out. */
+
+export const FORMATS = ['simple', 'fields', 'json', 'table', 'protobuf'] as const;
+
+/** Only for `config show`. */
+const EXPORT_FORMATS = ['env', 'yaml', 'properties'] as const;
+
+type ExportFormat = (typeof EXPORT_FORMATS)[number];
+
+export const isExportFormat = (format: string): format is ExportFormat =>
+  EXPORT_FORMATS.some((each) => each === format);
+
+export type Format = (typeof FORMATS)[number] | ExportFormat;

@@ -1,0 +1,51 @@
+/** Commander parsers for flag values. Their errors say what was expected. */
+
+import { InvalidArgumentError } from 'commander';
+import { parseDuration } from '../flags/duration.ts';
+
+export function wholeNumber(min: number, max: number): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (!/^\d+$/.test(text) || value < min || value > max) {
+      throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`);
+    }
+    return value;
+  };
+}
+
+/** Parses `50%` or `50`. */
+export function percentage(text: string): number {
+  const value = Number(text.replace(/%$/, ''));
+  if (/^\d+%?$/.test(text) && value >= 1 && value <= 100) return value;
+  throw new InvalidArgumentError('Expected a percentage from 1% to 100%.');
+}
+
+/** Parses milliseconds, as a number or as a text like `2s`. */
+export function duration(text: string): number {
+  const ms = parseDuration(text, 'ms');
+  if (ms !== undefined && ms <= 3_600_000) return ms;
+  throw new InvalidArgumentError('Expected milliseconds or a duration such as "500ms" or "10s", up to one hour.');
+}
+
+export function attribute(text: string, before: Record<string, string>): Record<string, string> {
+  const at = text.indexOf('=');
+  if (at < 1) throw new InvalidArgumentError('Expected key=value.');
+  return { ...before, [text.slice(0, at).toLowerCase()]: text.slice(at + 1) };
+}
+
+/** Returns `read` as a parser for a flag: its errors are reported as an invalid value. */
+export function readWith<T>(read: (text: string) => T): (text: string) => T {
+  return (text) => {
+    try {
+      return read(text);
+    } catch (error) {
+      throw new InvalidArgumentError((error as Error).message);
+    }
+  };
+}
+
+/** Like {@link readWith}, for a flag that may be repeated. */
+export function each<T>(read: (text: string) => T): (text: string, before: T[] | undefined) => T[] {
+  const one = readWith(read);
+  return (text, before) => [...(before ?? []), one(text)];
+}

@@ -1,0 +1,36 @@
+/** Classifies the keys that Roster's own programs write. */
+
+import { BACKUPS_PREFIX } from '../backup-report.ts';
+import { NODES_PREFIX } from '../fleet/node-record.ts';
+import { MIGRATION_PREFIX, OWN_PREFIXES } from '../prefixes.ts';
+import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/report.ts';
+import { PUBLISHED_PREFIX } from '../renderer-report.ts';
+import { FAILURES_PREFIX } from '../services/failure.ts';
+import { HOLDS_PREFIX } from '../services/hold-marker.ts';
+import { OVERRIDES_PREFIX } from '../services/override.ts';
+import { READS_PREFIX } from '../services/reads.ts';
+
+/**
+ * Templates never see these keys: what a file causes would change the file again. Lists of changes leave them out unless
+ * asked for. What operators decide (override.ts) is none of them.
+ */
+export const REPORT_PREFIXES = [
+  BACKUPS_PREFIX,
+  FAILURES_PREFIX,
+  HOLDS_PREFIX,
+  NODES_PREFIX,
+  PROGRAMS_PREFIX,
+  PUBLISHED_PREFIX,
+  READS_PREFIX,
+  SUBSCRIBERS_PREFIX,
+] as const;
+
+export function isReport(key: string): boolean {
+  return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));
+}
+
+/** Whether histories and diffs omit the key by default. They keep overrides, which users write. */
+export function isOwnRecord(key: string): boolean {
+  const isOwn = key.startsWith(MIGRATION_PREFIX) || OWN_PREFIXES.some((prefix) => key.startsWith(prefix));
+  return isOwn && !key.startsWith(OVERRIDES_PREFIX);
+}
